@@ -9,6 +9,7 @@ import socket
 import ssl
 import struct
 import time
+from collections import deque
 from dataclasses import dataclass, field
 from math import inf
 from typing import TYPE_CHECKING, ClassVar, Self, TypeVar
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     R = TypeVar("R", bound=Message)
 
 FRAME_BYTES_MAX = 256 << 20
+HISTORY_MAX = 200
 CLIENT_ID = "compat"
 
 
@@ -50,6 +52,7 @@ class RawClient:
     noting: ClassVar[Callable[[int, int], None] | None] = None
     # The last request of any connection, its version and its response, for reports.
     latest: ClassVar[tuple[Message, int, Message | None] | None] = None
+    history: ClassVar[deque[tuple[Message, int, Message]]] = deque(maxlen=HISTORY_MAX)
     terms: ClassVar[Terms | None] = None
 
     def __init__(self, host: str, port: int, timeout_s: float = 60) -> None:
@@ -147,6 +150,8 @@ class RawClient:
         position = body_position(response.API_KEY or 0, version, frame, correlation_id)
         decoded = self.screened(decode(response, version, frame, position))
         RawClient.latest = None if request is None else (request, version, decoded)
+        if request is not None and self.terms is not None:
+            RawClient.history.append((request, version, decoded))
         return decoded
 
     def exchange(self, frame: bytes) -> bytes:

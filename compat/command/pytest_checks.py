@@ -15,6 +15,7 @@ from kbroker.compat.reports.results import (
     OTHER_VALUES,
     Check,
     Difference,
+    Exchange,
     Field,
     Outcome,
 )
@@ -57,6 +58,7 @@ class Observer:
     def pytest_runtest_logstart(self, nodeid: str) -> None:
         self._check = planned_check(nodeid)
         self._compared = RawClient.latest = None
+        RawClient.history.clear()
 
     def pytest_assertrepr_compare(self, op: str, left: object, right: object) -> None:
         expected = _text(right) if op in ("==", "is") else f"{op} {_text(right)}"
@@ -117,8 +119,16 @@ class Observer:
             failure="\n".join([failure.exconly()[:TEXT_CHARACTERS_MAX], "", *calls]),
             place=f"{failure.typename} {place}",
             is_preparation=is_preparation,
+            before=tuple(_history()),
             **exchange,
         )
+
+
+def _history() -> Iterator[Exchange]:
+    """Yield the raw requests of the running test, with their responses."""
+    for request, version, response in list(RawClient.history):
+        api = API_TABLE[request.API_KEY or 0].name
+        yield Exchange(api, version, tree_of(request, version), tree_of(response, version))
 
 
 def _is_of_a_test(path: Path) -> bool:

@@ -45,6 +45,10 @@ def redact(run: Run, secrets: Sequence[str], foreign_names: Collection[str]) -> 
                 one,
                 request=hidden(one.request),
                 actual=hidden(one.actual),
+                before=tuple(
+                    replace(each, request=hidden(each.request), response=hidden(each.response))
+                    for each in one.before
+                ),
                 failure=said(one.failure),
                 fields=tuple(Field(f.path, clean(f.expected), clean(f.actual)) for f in one.fields),
             )

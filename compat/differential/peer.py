@@ -120,6 +120,7 @@ class Peer:
     transcript: list[Entry] = field(default_factory=list)
     topic_ids: dict[str, str] = field(default_factory=dict)  # hex id: name, of topics it made
     latest: Entry | None = None  # the last exchange, even if it was a preparation
+    history: list[Entry] = field(default_factory=list)  # the transcript with the preparations
     _clients: dict[str, RawClient] = field(default_factory=dict)
     _correlation_id: int = 0
     _silences: int = 0
@@ -376,6 +377,8 @@ class Peer:
         step = step.replace(self.prefix, "@")
         self.latest = Entry(step, api, version, request, answer, silence_expected)
         self.transcript.append(self.latest)
+        if step != PREPARATION or self.history[-1:] != [self.latest]:  # polls repeat themselves
+            self.history.append(self.latest)
         self._silences += answer == SILENT and not (silence_expected or is_brief)
         if RawClient.terms is not None and self._silences > SILENCES_MAX:
             raise NoAnswer(f"the broker left {self._silences} requests unanswered")

@@ -60,6 +60,7 @@ class Observations:
     transcript: list[Entry]
     end: str = ""
     latest: Entry | None = None  # the last exchange, even if it was a preparation
+    history: Sequence[Entry] = ()  # the transcript with the preparations
 
 
 def askable(left: Served, right: Served) -> Served:
@@ -172,6 +173,7 @@ def _run_scenario(
             peer.transcript,
             ends[letter],
             peer.latest,
+            peer.history,
         )
         for letter, peer in peers.items()
     }

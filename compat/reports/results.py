@@ -40,6 +40,16 @@ class Field:
     actual: Tree
 
 
+@dataclass(frozen=True, slots=True)
+class Exchange:
+    """A request and the broker's response, neither of them normalised."""
+
+    api: str
+    version: int
+    request: Tree
+    response: Tree
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Difference:
     """A step with another outcome than on Apache Kafka, or a failed test.
@@ -62,6 +72,7 @@ class Difference:
     mismatches: tuple[str, ...] = ()
     is_preparation: bool = False
     after: str = ""  # an earlier write of the scenario after which the brokers' states differ
+    before: tuple[Exchange, ...] = ()  # the earlier requests that explain it
 
 
 @dataclass(slots=True)
