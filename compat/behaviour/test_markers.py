@@ -7,17 +7,20 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.behaviour.topic_requests import (
+    assert_none,
     fetch,
     fetch_request,
     headers_of,
     make_topic,
+    now_ms,
     produce,
     records_of,
+    whole_batches,
 )
 from kbroker.compat.behaviour.transactions import ends
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.kit.waiting import comes_to
-from kbroker.storage.record.batch import ControlType, control_type
+from kbroker.compat.kit.waiting import comes_to, read_until
+from kbroker.storage.record.batch import BatchHeader, ControlType, control_type, records, verify_crc
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersRequest,
     DescribeProducersResponse,
@@ -67,6 +70,32 @@ def test_a_transaction_marker_takes_one_offset(
     }
     types = [control_type(r.key) for r in records_of(found) if r.offset in (count, 2 * count + 1)]
     assert types == [ControlType.COMMIT if committed else ControlType.ABORT] * 2
+
+
+@pytest.mark.parametrize("committed", [True, False], ids=["commit", "abort"])
+def test_a_transaction_marker_has_kafkas_key_value_and_header(
+    raw: RawClient,
+    new_producer: NewProducer,
+    topic: tuple[str, bytes],
+    clock_skew_ms: int,
+    committed: bool,
+) -> None:
+    name, topic_id = topic
+    producer, began_ms = new_producer(), now_ms()
+    assert_none(producer.send(name, b"v").error_code)
+    assert_none(producer.end(committed=committed).error_code)
+    read_until(lambda: ends(raw, name), lambda offsets: min(offsets) > 1)
+    batches = whole_batches(fetch(raw, fetch_request(topic_id, 0)))
+    markers = [one for one in batches if BatchHeader(one).is_control]
+    assert markers, "the fetch returns no marker"
+    verify_crc(markers[-1])
+    header, (marker,) = BatchHeader(markers[-1]), records(markers[-1])
+    assert marker.key == bytes([0, 0, 0, committed]), "an int16 version and an int16 type"
+    value = marker.value or b""
+    assert (value[:2], len(value)) == (bytes(2), 6), "an int16 version, an int32 coordinator epoch"
+    assert (header.producer_id, header.producer_epoch) == (producer.id, producer.epoch)
+    assert (header.is_transactional, header.is_compressed) == (True, False)
+    assert began_ms - clock_skew_ms <= marker.timestamp <= now_ms() + clock_skew_ms
 
 
 def test_a_transaction_writes_a_marker_to_each_of_its_partitions(
