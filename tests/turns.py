@@ -27,6 +27,7 @@ from _pytest.assertion.rewrite import AssertionRewritingHook
 
 from kbroker.broker.partitions.turns import Turns as BrokerTurns
 from kbroker.storage.disk.os_disk import OsDisk, OsFile
+from kbroker.turns import driver
 
 from .sim.simulator.disk import SimDisk, SimFile
 from .sim.simulator.loop_syncs import MAY_SYNC, OURS, ROOT, forbidden_callers, real_path
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 TURN_S_MAX = 0.1
+VIRTUAL_TURN_STEPS = 16
 ADDITIONS = 100_000
 ADDITIONS_S = 0.004  # on a machine for which TURN_S_MAX is meant
 WALL = os.environ.get("KBROKER_TURNS") == "wall"
@@ -99,6 +101,21 @@ def slowness(cpu_s: float) -> float:
     for number in range(ADDITIONS):
         total += number
     return max((time.thread_time() - began) / ADDITIONS_S, 1.0)
+
+
+class TurnClock:
+    """The clock by which turns end. Virtual time stands still during work, so it counts steps."""
+
+    def __init__(self) -> None:
+        self._looks = 0
+
+    def current_time(self) -> float:
+        clock = trio.lowlevel.current_clock()
+        if not isinstance(clock, trio.testing.MockClock):
+            return clock.current_time()
+        self._looks += 1
+        # Half a step less, so that rounding never decides.
+        return self._looks * driver.TURN_S / (VIRTUAL_TURN_STEPS - 0.5)
 
 
 class _Turn(threading.local):
@@ -180,6 +197,7 @@ class Turns(trio.abc.Instrument):
 
     def watch(self) -> None:
         """Watch every event loop that this process starts from now on. This cannot be undone."""
+        driver.current_time = TurnClock().current_time
         if OFF:
             return
         run: Callable[..., Any] = trio.run
