@@ -93,6 +93,25 @@ def test_the_pinned_versions_satisfy_pyproject(platform, python):
         assert version in each.specifier, f"{each} is pinned to {version}; {RENEW}"
 
 
+@pytest.mark.parametrize("python", PYTHONS)
+def test_lz4_is_required_only_by_the_pythons_for_which_it_has_wheels(python):
+    names = {each.name for each in required(PROJECT["dependencies"], {"python_version": python})}
+    assert names & {"lz4", "cramjam"} == {"cramjam" if python == "3.15" else "lz4"}
+
+
+@pytest.mark.parametrize("macos", [13, 14, 15])
+def test_a_mac_gets_no_google_re2_whose_wheels_need_a_later_macos(macos):
+    environment = {"sys_platform": "darwin", "python_version": "3.14"}
+    environment["platform_version"] = f"Darwin Kernel Version {macos + 9}.6.0: Mon Jul 29 21:14:30"
+    found = [e for e in required(PROJECT["dependencies"], environment) if e.name == "google-re2"]
+    assert all("1.1.20261208" in each.specifier for each in found) == (macos >= 15)
+
+
+@pytest.mark.parametrize("page", ["README.md", "docs/platforms.md"])
+def test_the_manual_names_the_oldest_and_the_newest_python(page):
+    assert f"Python {PYTHONS[0]} to {PYTHONS[-1]}" in (ROOT / page).read_text("utf-8")
+
+
 def test_a_wheel_has_nothing_that_an_earlier_build_has_left(tmp_path):
     shutil.copytree(ROOT / "packaging/python", tmp_path / "packaging/python")
     command = SETTINGS["tool"]["setuptools"]["cmdclass"]["bdist_wheel"]

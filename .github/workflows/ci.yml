@@ -7,10 +7,10 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest]
-        python-version: ["3.11", "3.12", "3.13", "3.14"]
+        python-version: ["3.11", "3.12", "3.13", "3.14", "3.15"]
         include:
           - { os: macos-latest, python-version: "3.11" }
-          - { os: macos-latest, python-version: "3.14" }
+          - { os: macos-latest, python-version: "3.15" }
     runs-on: ${{ matrix.os }}
     steps:
       - uses: actions/checkout@v6
@@ -32,7 +32,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python-version: ["3.11", "3.14"]
+        python-version: ["3.11", "3.15"]
     runs-on: windows-latest
     steps:
       - uses: actions/checkout@v6
@@ -68,7 +68,7 @@ jobs:
         with:
           node-version: "20"
       - run: apt-get update -q && apt-get install -q -y maven python3-venv
-      - uses: mamba-org/setup-micromamba@v3    # .ci/installs gets Python 3.14 with it
+      - uses: mamba-org/setup-micromamba@v3    # .ci/installs gets Python 3.15 with it
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none

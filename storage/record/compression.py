@@ -305,19 +305,12 @@ def _decompress_snappy_block(block: memoryview, remaining: int, max_bytes: int =
 
 
 def _compress_lz4(data: Buffer, level: int) -> bytes:
-    import lz4.frame
+    from .lz4_library import library
 
     # Kafka's default, 9, means lz4's fast compressor; every other level its high compressor, whose
     # lowest is 3 in liblz4 and whose highest is 12.
     native_level = 0 if level == LZ4_LEVEL_DEFAULT else min(max(level, 3), 12)
-    result: bytes = lz4.frame.compress(
-        data,
-        compression_level=native_level,
-        block_size=lz4.frame.BLOCKSIZE_MAX64KB,
-        block_linked=False,
-        store_size=False,
-    )
-    return result
+    return library().compress_frame(data, native_level)
 
 
 def _decompress_zstd(data: Buffer, max_bytes: int) -> Iterator[bytes]:

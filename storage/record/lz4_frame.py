@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING
 
 from kbroker.storage.errors import CompressionError
 
+from .lz4_library import UNCOMPRESSED, library
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -25,18 +27,17 @@ _CONTENT_SIZE = 0x08
 _CONTENT_CHECKSUM = 0x04
 _RESERVED = 0x03
 _BLOCK_BYTES_MAX = {0x40: 1 << 16, 0x50: 1 << 18, 0x60: 1 << 20, 0x70: 1 << 22}
-_UNCOMPRESSED = 0x8000_0000
-_FASTEST_LEVEL = -65536  # liblz4 then hardly looks for matches, and only copies
 
 
 def blocks(view: memoryview, *, checks_header: bool = True) -> Iterator[bytes]:
     """Yield the first frame's decompressed blocks. Raises CompressionError if corrupt."""
     flags, block_bytes_max, position = _read_header(view, checks_header)
     has_checksums = flags & _BLOCK_CHECKSUMS
+    decompress = library().decompress_block
     while True:
         start = position + 4
         field = int.from_bytes(view[position:start], "little")
-        size = field & ~_UNCOMPRESSED
+        size = field & ~UNCOMPRESSED
         end = start + size
         if start > len(view) or end > len(view):
             raise CompressionError("lz4: the stream ends early")
@@ -49,7 +50,7 @@ def blocks(view: memoryview, *, checks_header: bool = True) -> Iterator[bytes]:
                 f"lz4: a block of {size} bytes exceeds the maximum of {block_bytes_max}"
             )
         block = view[start:end]
-        content = bytes(block) if field & _UNCOMPRESSED else _decompress(block, block_bytes_max)
+        content = bytes(block) if field & UNCOMPRESSED else decompress(block, block_bytes_max)
         position = end
         if has_checksums:
             position += 4
@@ -90,23 +91,10 @@ def _header_checksum(described: bytes) -> int:
     return xxh32(described) >> 8 & 0xFF
 
 
-def _decompress(block: memoryview, bytes_max: int) -> bytes:
-    import lz4.block
-
-    try:
-        content: bytes = lz4.block.decompress(block, uncompressed_size=bytes_max)
-    except lz4.block.LZ4BlockError as error:
-        raise CompressionError(f"lz4: {error}") from error
-    return content
-
-
 def xxh32(data: bytes | memoryview) -> int:
     """Compute the 32-bit xxHash with seed 0.
 
-    The lz4 package offers it only as the content checksum that ends a frame. Its frame reader
-    cannot check the blocks for us, since it refuses frames that Kafka accepts.
+    The libraries offer it only as the content checksum that ends a frame. Their frame readers
+    cannot check the blocks for us, since they refuse frames that Kafka accepts.
     """
-    import lz4.frame
-
-    frame = lz4.frame.compress(data, compression_level=_FASTEST_LEVEL, content_checksum=True)
-    return int.from_bytes(frame[-4:], "little")
+    return int.from_bytes(library().frame_with_checksum(data)[-4:], "little")

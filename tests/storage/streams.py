@@ -11,7 +11,7 @@ import struct
 import zlib
 from typing import TYPE_CHECKING, NamedTuple
 
-import lz4.frame
+import cramjam
 import snappy
 import zstandard
 
@@ -53,14 +53,26 @@ def checked_gzip_member(content: bytes, *, wrong: int = 0) -> bytes:
     return head + checksum + gzip_member(content)[10:]
 
 
-def lz4_stream(content: bytes, **options: object) -> bytes:
-    settings: dict[str, object] = {
-        "block_size": lz4.frame.BLOCKSIZE_MAX64KB,
-        "block_linked": False,
-        "store_size": False,
-    }
-    made: bytes = lz4.frame.compress(content, **{**settings, **options})
-    return made
+def lz4_stream(
+    content: bytes,
+    *,
+    block_size: int = 0x40,
+    block_linked: bool = False,
+    block_checksum: bool = False,
+    store_size: bool = False,
+    content_checksum: bool = False,
+) -> bytes:
+    """Build an LZ4 frame without the package lz4, which not every Python has."""
+    flags = 0x40 | (not block_linked) << 5 | block_checksum << 4
+    described = bytes([flags | store_size << 3 | content_checksum << 2, block_size])
+    described += struct.pack("<Q", len(content)) if store_size else b""
+    frame = b"\x04\x22\x4d\x18" + described + bytes([xxh32(described) >> 8 & 0xFF])
+    block_bytes = 256 << 2 * (block_size >> 4)
+    for at in range(0, len(content), block_bytes):
+        block = bytes(cramjam.lz4.compress_block(content[at : at + block_bytes], store_size=False))
+        frame += struct.pack("<I", len(block)) + block
+        frame += struct.pack("<I", xxh32(block)) if block_checksum else b""
+    return frame + bytes(4) + (struct.pack("<I", xxh32(content)) if content_checksum else b"")
 
 
 def lz4_with_header(flags: int, block_size: int, blocks: bytes | None = None) -> bytes:
@@ -213,6 +225,11 @@ def _lz4() -> Iterator[Case]:
     nothing = b"\x01\0\0\0\0"
     blocks = plain + nothing + plain + bytes(4)
     yield Case("a block of nothing", codec, lz4_with_header(0x60, 0x40, blocks), FIRST)
+    zeros = struct.pack("<I", 5) + bytes(5)  # valid only if four of them are taken for a size
+    yield Case("a block of zeros", codec, lz4_with_header(0x60, 0x40, zeros + bytes(4)), None)
+    for size in (1 << 16, (1 << 16) + 1):
+        stream = lz4_with_header(0x60, 0x40, lz4_stream(bytes(size), block_size=0x50)[7:])
+        yield Case(f"{size} in a block", codec, stream, bytes(size) if size == 1 << 16 else None)
     too_long = ((1 << 16) + 1 | 1 << 31).to_bytes(4, "little") + bytes((1 << 16) + 1)
     yield Case("a block too long", codec, lz4_with_header(0x60, 0x40, too_long + bytes(4)), None)
 

@@ -7,7 +7,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-NEWEST = "3.14"
+NEWEST = "3.15"
 CACHE = Path.home() / ".cache" / "kbroker"
 
 

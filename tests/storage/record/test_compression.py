@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import gzip
 import sys
-from contextlib import suppress
+from contextlib import contextmanager, nullcontext, suppress
 from random import Random
 
-import lz4.frame
+import cramjam
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -21,11 +21,30 @@ from kbroker.storage.record.compression import (
     decompress,
     pieces,
 )
+from kbroker.storage.record.lz4_library import library
 from tests.kit.tables import for_each_row
-from tests.storage.streams import Case, cases, flipped, lz4_stream
+from tests.storage.streams import Case, cases, flipped, lz4_stream, lz4_with_header
 
 COMPRESSED = [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD]
 TEXT = b"".join(b"line %d of a text that compresses\n" % number for number in range(5000))
+
+
+@contextmanager
+def without_the_package_lz4():
+    with pytest.MonkeyPatch.context() as patch:
+        for name in ("lz4", "lz4.block", "lz4.frame"):
+            patch.setitem(sys.modules, name, None)
+        library.cache_clear()
+        try:
+            yield
+        finally:
+            library.cache_clear()
+
+
+@pytest.fixture(scope="module", autouse=True, params=[nullcontext, without_the_package_lz4])
+def _each_lz4_library(request):
+    with request.param():
+        yield
 
 
 @pytest.mark.parametrize("codec", Codec)
@@ -82,12 +101,41 @@ def test_the_lz4_header_checksum_can_be_ignored() -> None:
 
 
 @for_each_row("size", [*range(70), 1000, 65536])
-@pytest.mark.parametrize("flag", ["block_checksum", "store_size"])
-def test_lz4_frames_with_checksums_written_by_the_lz4_library_are_read(
-    size: int, flag: str
-) -> None:
+def test_lz4_frames_with_checksums_written_by_liblz4_are_read(size: int) -> None:
     content = bytes(index * 7 & 0xFF for index in range(size))
-    assert decompress(Codec.LZ4, lz4_stream(content, **{flag: True})) == content
+    compressor = cramjam.lz4.Compressor(block_linked=False)  # it adds block checksums
+    compressor.compress(content)
+    assert decompress(Codec.LZ4, bytes(compressor.finish())) == content
+
+
+@pytest.mark.parametrize("content", [b"", TEXT + Random(1).randbytes(1 << 17)], ids=len)
+def test_liblz4_reads_the_frames_that_are_written(content: bytes) -> None:
+    for frame in (compress(Codec.LZ4, content), lz4_stream(content[:999], store_size=True)):
+        assert bytes(cramjam.lz4.decompress(frame)) == decompress(Codec.LZ4, frame)
+
+
+def test_both_lz4_libraries_give_the_same_result_for_damaged_blocks() -> None:
+    pytest.importorskip("lz4.block")
+    random = Random(1)
+    blocks = [lz4_stream(each)[11:-4] for each in (TEXT[:300], bytes(40), bytes(1 << 16))]
+    frames = []
+    for _ in range(3000):
+        block = bytearray(random.choice(blocks))
+        block[random.randrange(len(block))] = random.choice([0, 255, random.randrange(256)])
+        block = random.choice([block, block[: random.randrange(len(block))], bytes(4) + block])
+        size = len(block).to_bytes(4, "little")
+        frames.append(lz4_with_header(0x60, random.choice([0x40, 0x70]), size + block + bytes(4)))
+
+    def result(frame):
+        try:
+            return hash(decompress(Codec.LZ4, frame))
+        except CompressionError as error:
+            return str(error)
+
+    expected = list(map(result, frames))
+    assert set(map(type, expected)) == {int, str}
+    with without_the_package_lz4():
+        assert list(map(result, frames)) == expected
 
 
 @pytest.mark.parametrize(
@@ -222,7 +270,7 @@ def _zstd_bomb() -> bytes:
 
 def _lz4_bomb() -> bytes:
     """Build one frame of 4 MiB blocks."""
-    frame = lz4_stream(bytes(4 << 20), block_size=lz4.frame.BLOCKSIZE_MAX4MB)
+    frame = lz4_stream(bytes(4 << 20), block_size=0x70)
     return frame[:7] + frame[7:-4] * 75 + frame[-4:]
 
 
