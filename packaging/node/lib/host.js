@@ -8,7 +8,7 @@ const readline = require("node:readline");
 const { setTimeout, clearTimeout } = require("node:timers");
 const { errorFrom } = require("./errors.js");
 const { PROTOCOL, VERSION } = require("./generated/table.js");
-const { INSTALL_HINT } = require("./program.js");
+const { INSTALL_HINT, locate, obstacle } = require("./program.js");
 const { endWithRunner } = require("./runner.js");
 
 const GREETING_TIMEOUT_MS = 60_000;
@@ -40,7 +40,8 @@ class Host {
     this.#child = child;
     this.#timer = setTimeout(() => this.#refuse("did not respond"), GREETING_TIMEOUT_MS).unref();
     child.on("error", (error) => {
-      this.#fail(`The program ${program} was not found or cannot be run (${error.message}). ${INSTALL_HINT}`);
+      const cause = obstacle(locate(program));
+      this.#fail(cause ?? `The program ${program} was not found or cannot be run (${error.message}). ${INSTALL_HINT}`);
     });
     child.on("exit", () => {
       // "close" follows once the last words are read, unless another process holds the pipes.

@@ -4,8 +4,8 @@ const fs = require("node:fs");
 const path = require("node:path");
 
 const INSTALL_HINT =
-  "In a clone of kbroker, run `pip install .`, or run `packaging/build DIR program` " +
-  "and set KBROKER_PROGRAM to DIR/kbroker/kbroker.";
+  "In a clone of kbroker, run `pip install .` or `packaging/build DIR program`. " +
+  "Then set KBROKER_PROGRAM to the path of the installed kbroker, or to DIR/kbroker/kbroker.";
 
 // No package.json names it as a dependency, because npm would look for that name in its registry.
 const PLATFORM_PACKAGE = `kbroker-${process.platform}-${process.arch}`;
@@ -13,6 +13,8 @@ const SUFFIX = process.platform === "win32" ? ".exe" : "";
 const EXECUTABLE = `kbroker${SUFFIX}`;
 const COMMAND = "kbroker-command"; // the file in bin/
 const NPM_COMMANDS = path.join("node_modules", ".bin");
+const HEAD_BYTES = 4096; // an ELF file names its loader this early
+const GLIBC_LOADER = /^.ELF.*?(\/lib[\w/]*\/ld-linux[\w.-]+)/s;
 
 /**
  * Return the program to run: the option, KBROKER_PROGRAM, the platform package's, or the PATH's.
@@ -46,6 +48,52 @@ function isProgram(file) {
   return status.isFile() && isExecutable && path.basename(fs.realpathSync(file)) !== COMMAND;
 }
 
+/**
+ * Say why this machine cannot run an executable file, and what helps. Return undefined if no cause is known.
+ * @param {string | undefined} file
+ */
+function obstacle(file) {
+  if (!file || process.platform !== "linux") return undefined;
+  const isExecutableByAll = (fs.statSync(file).mode & 0o111) === 0o111;
+  if (isExecutableByAll && !isAllowed(file, fs.constants.X_OK)) {
+    return (
+      `The program ${file} cannot be run, because its file system is mounted with noexec. ` +
+      "Copy its whole folder to another file system, and set KBROKER_PROGRAM to the program there."
+    );
+  }
+  const loader = isAllowed(file, fs.constants.R_OK) && GLIBC_LOADER.exec(head(file))?.[1];
+  if (!loader || fs.existsSync(loader)) return undefined;
+  return (
+    `The program ${file} needs glibc, but this system has no ${loader}, as on Alpine. ` +
+    "Use an image with glibc, such as node:slim. Or install kbroker with pip, as its docs/platforms.md describes, " +
+    "and set KBROKER_PROGRAM to its path."
+  );
+}
+
+/**
+ * @param {string} file
+ * @param {number} access
+ */
+function isAllowed(file, access) {
+  try {
+    fs.accessSync(file, access);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** @param {string} file */
+function head(file) {
+  const bytes = Buffer.alloc(HEAD_BYTES);
+  const descriptor = fs.openSync(file, "r");
+  try {
+    return bytes.toString("latin1", 0, fs.readSync(descriptor, bytes));
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}
+
 function platformProgram() {
   // `npm install PATH` makes a link, from whose target the project's packages cannot be seen.
   const folders = [__dirname, process.cwd()].flatMap(withParents);
@@ -63,4 +111,4 @@ function withParents(folder) {
   return parent === folder ? [folder] : [folder, ...withParents(parent)];
 }
 
-module.exports = { EXECUTABLE, INSTALL_HINT, PLATFORM_PACKAGE, findProgram, locate };
+module.exports = { EXECUTABLE, INSTALL_HINT, PLATFORM_PACKAGE, findProgram, locate, obstacle };

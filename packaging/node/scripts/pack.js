@@ -46,6 +46,12 @@ function stageLibrary(target) {
   fs.writeFileSync(path.join(target, "package.json"), JSON.stringify(manifest, null, 2));
 }
 
+/** Return the C library of this Linux, on which the archive was built, in the way that npm finds it. */
+function libc() {
+  const report = /** @type {any} */ (process.report.getReport());
+  return report.header.glibcVersionRuntime ? "glibc" : "musl";
+}
+
 const [given, ...others] = process.argv.slice(2);
 if (!given || others.length > 0 || !fs.existsSync(path.join(given, "kbroker", EXECUTABLE))) {
   console.error("Usage: node pack.js DIR, after packaging/archive/build DIR has written DIR/kbroker/kbroker");
@@ -62,6 +68,7 @@ try {
     private: true,
     os: [process.platform],
     cpu: [process.arch],
+    libc: process.platform === "linux" ? [libc()] : undefined,
     preferUnplugged: true,
   };
   fs.writeFileSync(path.join(staging, "package.json"), JSON.stringify(manifest, null, 2));

@@ -72,6 +72,8 @@ def test_the_platform_package_has_copies_in_place_of_links(tmp_path):
     code = 'require("kbroker").withBroker((kafka) => console.log(kafka.bootstrap))'
     found = run(project, shutil.which("node"), "-e", code, KBROKER_PROGRAM="", PATH="/none")
     assert found.startswith("127.0.0.1:")
+    (manifest,) = project.glob("node_modules/kbroker-*/package.json")
+    assert json.loads(manifest.read_text())["libc"] == ["glibc"]
     for package in project.glob("node_modules/kbroker*"):
         assert (package / "LICENSE").read_text() == (ROOT / "LICENSE").read_text()
         assert (package / "README.md").read_text().startswith("# kbroker")

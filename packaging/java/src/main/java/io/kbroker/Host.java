@@ -43,7 +43,8 @@ final class Host {
         try {
             process = new ProcessBuilder(program.path().toString(), "host", "--protocol", "" + PROTOCOL).start();
         } catch (IOException error) {
-            throw new BrokerFailedException(program + " cannot run: " + error.getMessage() + "\n" + Program.advice());
+            String advice = Obstacles.explain(program.path()).orElseGet(Program::advice);
+            throw new BrokerFailedException(program + " cannot run: " + error.getMessage() + "\n" + advice);
         }
         errorReader = daemon("kbroker-errors", this::readErrors);
         daemon("kbroker-responses", this::readResponses);

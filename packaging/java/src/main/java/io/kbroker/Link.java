@@ -16,6 +16,10 @@ public final class Link {
     /** Creates the link in the working directory, in place of an earlier one. */
     public static void main(String[] arguments) throws IOException {
         Program program = Program.find();
+        var obstacle = Obstacles.explain(program.path());
+        if (obstacle.isPresent()) {
+            throw new IOException(program + " cannot run. " + obstacle.get());
+        }
         create(Path.of("kbroker").toAbsolutePath(), program.path());
         System.out.println("./kbroker now runs " + program);
     }

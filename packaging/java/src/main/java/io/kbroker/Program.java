@@ -50,7 +50,8 @@ record Program(Path path, String origin) {
                 - Add the test dependency io.kbroker:kbroker-%s:%s, which `packaging/build DIR java` builds.
                 - In a clone of kbroker, run `packaging/build DIR program`. Then set %s or the system property %s \
                 to DIR/kbroker/kbroker.
-                - In a clone of kbroker, run `pipx install .`, which puts kbroker on the PATH."""
+                - In a clone of kbroker, run `pipx install .`, which puts kbroker on the PATH. \
+                The PATH counts only without that dependency and those settings."""
                 .formatted(platform, Version.LIBRARY, VARIABLE, PROPERTY);
     }
 
@@ -71,8 +72,8 @@ record Program(Path path, String origin) {
         boolean lacksSuffix = isWindows(platform) && !name.toLowerCase(Locale.ROOT).endsWith(".exe");
         Path path = Path.of(lacksSuffix ? name + ".exe" : name).toAbsolutePath();
         if (!isExecutable(path)) {
-            throw new BrokerFailedException(
-                    path + " (from " + origin + ") is not an executable file. " + advice(platform));
+            String advice = Obstacles.explain(path).orElse(advice(platform));
+            throw new BrokerFailedException(path + " (from " + origin + ") is not an executable file. " + advice);
         }
         return new Program(path, origin);
     }
