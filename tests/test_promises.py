@@ -275,7 +275,7 @@ def test_a_backlog_that_is_spread_over_more_consumers_is_processed_once(kafka):
 @pytest.mark.kafka(topics=["logs:1"])
 def test_records_travel_in_batches_and_are_stored_as_the_producer_compressed_them(kafka):
     lines = [b"GET /shop/%090d" % number for number in range(5000)]
-    with producer_for(kafka.bootstrap, compression_type="lz4", linger_ms=60_000) as producer:
+    with producer_for(kafka.bootstrap, compression_type="zstd", linger_ms=60_000) as producer:
         for line in lines:
             producer.send("logs", line)
         producer.flush(TIMEOUT_S)

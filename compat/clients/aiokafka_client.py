@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, OffsetAndMetadata, TopicPartition
 
 from kbroker.compat import login
-from kbroker.compat.clients.records import Fetched, Position, Record, fetched_from
+from kbroker.compat.clients.records import CODECS, Fetched, Position, Record, fetched_from
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -21,6 +21,7 @@ class Aiokafka:
     """The StockClient for aiokafka."""
 
     name = "aiokafka"
+    codecs: tuple[str, ...] = CODECS
     sends_all_null = False
     sends_null_headers = False
 

@@ -8,7 +8,7 @@ import threading
 from typing import TYPE_CHECKING
 
 from kbroker.compat import apache
-from kbroker.compat.clients.records import Fetched, Position, Record
+from kbroker.compat.clients.records import CODECS, Fetched, Position, Record
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -18,6 +18,7 @@ class JavaClient:
     """The StockClient for Java, with a JVM that `close` ends. Calls are serialized."""
 
     name = "java"
+    codecs: tuple[str, ...] = CODECS
     sends_all_null = True
     sends_null_headers = True
 

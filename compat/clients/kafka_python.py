@@ -7,10 +7,11 @@ import time
 from typing import Any
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
+from kafka.codec import has_lz4
 from kafka.structs import OffsetAndMetadata
 
 from kbroker.compat import login
-from kbroker.compat.clients.records import Fetched, Position, Record, fetched_from
+from kbroker.compat.clients.records import CODECS, Fetched, Position, Record, fetched_from
 from kbroker.compat.kit.waiting import attempts
 
 _TIMEOUT_S = 60.0
@@ -20,6 +21,8 @@ class KafkaPython:
     """The StockClient for kafka-python."""
 
     name = "kafka-python"
+    # It needs the package lz4, which kbroker does not install on Python 3.15.
+    codecs = tuple(each for each in CODECS if each != "lz4" or has_lz4())
     sends_all_null = False
     sends_null_headers = False
 

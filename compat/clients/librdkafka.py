@@ -7,7 +7,7 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 from kbroker.compat import login
-from kbroker.compat.clients.records import Fetched, Position, Record
+from kbroker.compat.clients.records import CODECS, Fetched, Position, Record
 from kbroker.compat.kit.waiting import attempts
 
 _TIMEOUT_S = 60.0
@@ -18,6 +18,7 @@ class Librdkafka:
     """The StockClient for librdkafka."""
 
     name = "librdkafka"
+    codecs: tuple[str, ...] = CODECS
     sends_all_null = True
     sends_null_headers = True
 

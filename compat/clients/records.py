@@ -44,6 +44,7 @@ class StockClient(Protocol):
     """
 
     name: str
+    codecs: tuple[str, ...]  # those that it can write and read here
     sends_all_null: bool  # a record with neither key nor value
     sends_null_headers: bool
 

@@ -21,13 +21,13 @@ PARTITIONS = 3
 @pytest.fixture(scope="module")
 def written(
     broker: Broker, clients: dict[str, StockClient], unique: Callable[[str], str]
-) -> dict[str, list[Record]]:
-    """Write one topic for each client and codec, and return the records by topic."""
+) -> dict[tuple[str, str], list[Record]]:
+    """Write one topic for each client and codec, and return the records by topic and codec."""
     from kbroker.compat.clients.conftest import create_topic
 
-    topics: dict[str, list[Record]] = {}
+    topics: dict[tuple[str, str], list[Record]] = {}
     for name, client in clients.items():
-        for codec in CODECS:
+        for codec in client.codecs:
             topic = create_topic(broker.bootstrap, unique(f"{name}-{codec}"), PARTITIONS)
             records = sample_records(
                 PARTITIONS,
@@ -38,18 +38,21 @@ def written(
             places = list(zip((r.partition for r in records), offsets, strict=True))
             expected = [(i % PARTITIONS, i // PARTITIONS) for i in range(len(records))]
             assert places == expected, topic
-            topics[topic] = records
+            topics[topic, codec] = records
     return topics
 
 
 @pytest.mark.finds("key-in-two-partitions", because="the records name their partitions")
 def test_every_client_reads_the_records_of_every_other_client_in_every_codec(
-    broker: Broker, client: StockClient, written: dict[str, list[Record]]
+    broker: Broker, client: StockClient, written: dict[tuple[str, str], list[Record]]
 ) -> None:
-    counts = {topic: len(records) for topic, records in written.items()}
+    readable = {topic: sent for (topic, codec), sent in written.items() if codec in client.codecs}
+    counts = {topic: len(records) for topic, records in readable.items()}
     found = client.read(broker.bootstrap, counts)
-    for topic, records in written.items():
+    for topic, records in readable.items():
         assert_same(records, found[topic])
+    if missing := sorted(set(CODECS) - set(client.codecs)):
+        pytest.skip(f"{client.name} has no library for {', '.join(missing)}; the other codecs work")
 
 
 def test_a_record_just_under_the_size_limit_is_produced_and_consumed(
@@ -83,5 +86,6 @@ def test_the_topics_codec_wins_over_the_producers(
     sent = sample_records(1)
     writer_codec = "lz4" if codec == "gzip" else "gzip"
     clients["librdkafka"].produce(broker.bootstrap, topic, sent, codec=writer_codec)
-    for reader in (clients["librdkafka"], clients["kafka-python"]):
+    second = "kafka-python" if codec in clients["kafka-python"].codecs else "aiokafka"
+    for reader in (clients["librdkafka"], clients[second]):
         assert_same(sent, reader.read(broker.bootstrap, {topic: len(sent)})[topic])

@@ -144,5 +144,6 @@ def test_every_client_produces_with_idempotence_enabled(
     records = [
         Record(partition=i % 3, value=str(i).encode(), timestamp_ms=now_ms()) for i in range(900)
     ]
-    offsets = client.produce(broker.bootstrap, topic, records, idempotent=True, codec="lz4")
+    codec = "lz4" if "lz4" in client.codecs else "gzip"
+    offsets = client.produce(broker.bootstrap, topic, records, idempotent=True, codec=codec)
     assert offsets == [i // 3 for i in range(900)]

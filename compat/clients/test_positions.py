@@ -24,9 +24,10 @@ def stamped(
 
     topic = create_topic(broker.bootstrap, unique("stamped"))
     records = sample_records(1)
+    codec = "lz4" if all("lz4" in each.codecs for each in clients.values()) else "gzip"
     for start in range(0, len(records), 7):
         batch = records[start : start + 7]
-        clients["librdkafka"].produce(broker.bootstrap, topic, batch, codec="lz4")
+        clients["librdkafka"].produce(broker.bootstrap, topic, batch, codec=codec)
     return topic, records
 
 

@@ -40,7 +40,9 @@ SYSTEM_TESTS = (
     *("tests/kbroker/broker/server", "tests/kbroker/drills/links/test_relay_faults.py"),
     "tests/storage/disk/test_disk.py",
 )
-FIRST_RECORD = "echo hello | kbroker produce t && kbroker consume t --from-beginning --max 1"
+FIRST_RECORD = (
+    "echo hello | kbroker produce t --compression lz4 && kbroker consume t --from-beginning --max 1"
+)
 START_LOG = """
 import logging, sys, kbroker.testing
 logging.basicConfig(level=logging.INFO, stream=sys.stdout)
@@ -48,6 +50,7 @@ with kbroker.testing.broker(in_process=True):
     pass
 """
 RECORD_TESTS = (
+    "tests/storage/record/test_compression.py",
     "tests/storage/log/test_validator.py",
     "tests/storage/log/test_wrong_max_timestamp.py",
     "tests/storage/cleaner",
@@ -205,7 +208,7 @@ def main(work: Path, *, is_only_wheel: bool) -> None:
     newest = Install(newest_python(), work / "newest", project)
     newest.pip("wheel", "--no-deps", "-w", work, clone)
     (wheel,) = work.glob("*.whl")
-    newest.pip_install(wheel)
+    newest.pip_install("--only-binary=:all:", wheel)  # no dependency may need a compiler
     newest.check_files(clone)
     newest.check_first_record()  # before the extras can hide a missing dependency
     newest.check_scanner()

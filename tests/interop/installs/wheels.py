@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
@@ -24,11 +25,12 @@ PLATFORMS = {
     "x86_64-unknown-linux-musl": (EXTRAS[:3], ("lz4", "google-re2")),
     "aarch64-unknown-linux-musl": (EXTRAS[:3], ("lz4", "google-re2")),
 }
+OLDEST_MACOS = {"3.11": "13.0", "3.14": "13.0", NEWEST: "15.0"}  # by Python, for google-re2
 TIMEOUT_S = 300
 
 
 def check_wheels(uv: Path, project: Path) -> None:
-    """Exit unless each platform has its wheels, for the oldest and the newest Python.
+    """Exit unless each platform has its wheels, for each Python of OLDEST_MACOS.
 
     It checks the pinned versions, which also lie in the ranges of pyproject.toml.
     """
@@ -41,12 +43,18 @@ def check_wheels(uv: Path, project: Path) -> None:
         command += [f"--python-platform={platform}", f"--python-version={python}"]
         command += [*(f"--extra={e}" for e in extras), *(f"--no-binary={e}" for e in built)]
         command += ["--constraints", project / "packaging/versions.txt", "--no-python-downloads"]
+        variables = os.environ | {"MACOSX_DEPLOYMENT_TARGET": OLDEST_MACOS[python]}
         done = subprocess.run(
-            command, input=to_build, capture_output=True, text=True, timeout=TIMEOUT_S
+            command,
+            input=to_build,
+            env=variables,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_S,
         )
         return f"{platform}, Python {python}: {done.stderr}" if done.returncode else ""
 
     with ThreadPoolExecutor(4) as pool:
-        jobs = [pool.submit(failure, e, python) for e in PLATFORMS for python in ("3.11", NEWEST)]
+        jobs = [pool.submit(failure, e, python) for e in PLATFORMS for python in OLDEST_MACOS]
     if failures := "".join(each.result() for each in jobs):
         raise SystemExit(failures)
