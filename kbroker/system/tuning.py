@@ -26,6 +26,7 @@ SWITCH_S: Final = 0.00003
 REUSED_BLOCK_BYTES: Final = 4 << 20
 # The collector does run after this many new objects, so a postponement that lasts leaks no more.
 POSTPONED_OBJECTS_MAX: Final = 5_000_000
+_M_ARENA_MAX: Final = -8  # mallopt(3)
 _DRILL_THRESHOLDS: Final = (20_000, 5, 5)  # a full collection after some 700,000 new objects
 
 
@@ -151,6 +152,7 @@ PROCESS: Final = _Process()
 @contextmanager
 def _own_process() -> Iterator[None]:
     _keep_freed_buffers()
+    _save_address_space()
     was_own, PROCESS.is_own = PROCESS.is_own, True
     try:
         yield
@@ -167,3 +169,11 @@ def _keep_freed_buffers() -> None:
     threshold. It touches no pages, and unlike `mallopt` does not make the start import ctypes.
     """
     bytes(REUSED_BLOCK_BYTES)
+
+
+def _save_address_space() -> None:
+    """Stop glibc from reserving a heap of 64 MiB for each thread, if `ulimit -v` is set."""
+    from . import libc, processes  # here, since every command imports this module
+
+    if processes.address_space_limit() is not None:
+        libc.call_if_present("mallopt", _M_ARENA_MAX, 1)

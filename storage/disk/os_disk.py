@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import mmap
 import os
 import stat
 from contextlib import suppress
@@ -14,6 +13,7 @@ from kbroker.system import files
 from kbroker.system.files import native_path
 
 from .interface import LOCK_FILE_NAME, TEMPORARY_SUFFIX, disk_error
+from .mappings import map_file
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
@@ -174,16 +174,7 @@ class PlainDisk:
             raise _creation_error(path, error) from error
 
     def map(self, path: str, size: int) -> Mapping:
-        file = self.open(path, create=True)
-        before = file.size
-        if before != size:
-            file.truncate(size)
-        try:
-            return memoryview(mmap.mmap(file.fileno(), size))
-        except OSError as error:
-            if before != size:
-                file.truncate(before)
-            raise disk_error(path, error) from error
+        return map_file(self.open(path, create=True), size)
 
     def read_file(self, path: str) -> bytes:
         # Kafka makes its snapshots read-only.

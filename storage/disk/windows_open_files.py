@@ -15,12 +15,14 @@ import threading
 import time
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar, cast
 from weakref import WeakSet, WeakValueDictionary, ref
 
 from kbroker.storage import file_names
-from kbroker.storage.errors import DiskError, DiskFull, FileHeld, LogDirLocked
+from kbroker.storage.errors import DiskError, FileHeld, LogDirLocked
 from kbroker.system.files.errors import HELD_S_MAX, outwait
+
+from .mappings import CopiedMapping
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -110,10 +112,9 @@ class Reopening:
         return self.outwait(partial(self._open, path, create))
 
     def map(self, path: str, size: int) -> CopiedMapping:
-        file = self.open(path, create=True)
-        if file.size > size:
-            file.truncate(size)
-        return CopiedMapping(file)
+        # A real mapping could not be closed for a rename. On Windows it would also keep the file
+        # from being truncated, occupy its whole size on the disk, and need a sync of its own.
+        return CopiedMapping(self.open(path, create=True), size)
 
     def read_file(self, path: str) -> bytes:
         return self.outwait(partial(self._read_file, path))
@@ -376,30 +377,6 @@ class ReopeningFile:
                 _, self.opened = self._open_again()
             self.opened.path, self.opened.size = self.path, self.size  # the owner may set both
             return call(self.opened)
-
-
-class CopiedMapping(bytearray):
-    """A `Mapping` that is a copy of its file, and writes each change through.
-
-    A real mapping could not be closed for a rename. On Windows it would also keep the file from
-    being truncated, occupy its whole size on the disk, and need a sync of its own.
-    """
-
-    def __init__(self, file: File) -> None:
-        super().__init__(file.read_at(0, file.size))
-        self._file = file
-
-    def __setitem__(self, where: Any, chunk: Any) -> None:
-        try:
-            self._file.write_at(where.start, chunk)
-        except DiskFull as error:
-            # The caller has reserved the space, and cannot undo what it has written elsewhere.
-            raise DiskError(error.log_dir, error.reason) from error
-        self.extend(bytes(max(0, where.stop - len(self))))
-        super().__setitem__(where, chunk)
-
-    def release(self) -> None:
-        self._file.close()
 
 
 @contextmanager

@@ -8,6 +8,7 @@ the log file.
 
 from __future__ import annotations
 
+import mmap
 from typing import TYPE_CHECKING, ClassVar
 
 from kbroker.storage.errors import DiskError
@@ -17,7 +18,6 @@ if TYPE_CHECKING:
 
     from kbroker.storage.disk.interface import Disk, Mapping
 
-_PAGE = 4096
 _NO_VIEW = memoryview(b"")
 
 
@@ -150,7 +150,7 @@ class MappedIndex:
             self._resize(self.max_bytes)
         # On a full disk, storing into an unallocated mapped page kills the process (SIGBUS).
         # Writing zeros raises an error instead.
-        written = -(-end // _PAGE) * _PAGE
+        written = -(-end // mmap.PAGESIZE) * mmap.PAGESIZE
         written = min(written, self.max_bytes)
         self._disk.open(self.path).write_at(self._written, bytes(written - self._written))
         self._written = written

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.system import libc
+
 assert sys.platform != "win32"
 
 if TYPE_CHECKING:
@@ -58,13 +60,11 @@ def start_detached(
 def start_bound(command: Sequence[str], environment: Mapping[str, str], log: int) -> Child | None:
     """Start a child as `start_detached` does, but one that stops when this process ends.
 
-    On Linux a fork then gets SIGTERM. A command must watch its parent itself.
+    On Linux a fork then gets SIGTERM, if Python has ctypes. A command must watch its parent itself.
     """
     parent = os.getpid()
     if (child := _fork(log)) is None and sys.platform == "linux":
-        import ctypes
-
-        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGTERM)
+        libc.call_if_present("prctl", _PR_SET_PDEATHSIG, signal.SIGTERM)
         if os.getppid() != parent:  # it has ended already
             os.kill(os.getpid(), signal.SIGTERM)
     return child
@@ -97,20 +97,25 @@ def show_command(words: Sequence[str]) -> None:
     """Set the command line that `ps` and `pgrep -f` show on Linux, truncated to fit.
 
     The kernel shows the memory that held the process's arguments. If that does not end with a zero
-    byte, it continues into the environment after it, which setproctitle also relies on.
+    byte, it continues into the environment after it, which setproctitle also relies on. Where
+    that memory cannot be found, the command line stays as it is.
     """
     if sys.platform != "linux":
         return
-    import ctypes
+    try:
+        import ctypes
 
-    with open("/proc/self/stat", "rb") as file:
-        # The program name may contain anything, and ends at the last parenthesis.
-        fields = file.read().rpartition(b")")[2].split()
-    begin, arguments_end, environment, end = map(int, fields[_ARGUMENTS])
+        with open("/proc/self/stat", "rb") as file:
+            # The program name may contain anything, and ends at the last parenthesis.
+            fields = file.read().rpartition(b")")[2].split()
+        begin, arguments_end, environment, end = map(int, fields[_ARGUMENTS])
+    except (ImportError, OSError, ValueError):  # no ctypes, no /proc, or QEMU's shorter file
+        return
     if not 0 < begin < arguments_end == environment < end:
         return  # the kernel hides the addresses
     for name, value in os.environ.items():
-        os.putenv(name, value)  # moves C's copy out of the memory overwritten below
+        if name:  # a process can inherit a variable without a name, but not set one
+            os.putenv(name, value)  # moves C's copy out of the memory overwritten below
     text = os.fsencode(" ".join(words))[: end - begin - 1]
     ctypes.memset(begin, 0, end - begin)
     ctypes.memset(arguments_end - 1, ord(" "), 1)

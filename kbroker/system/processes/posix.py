@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import os
+import resource
 import signal
 import sys
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
+
+from kbroker.system import libc
 
 assert sys.platform != "win32"
 
@@ -81,16 +84,12 @@ class Parent:
 
 def descriptor_limit() -> int | None:
     """Return this process's limit on open file descriptors, or None if it has none."""
-    import resource
-
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     return None if soft == resource.RLIM_INFINITY else soft
 
 
 def raise_descriptor_limit() -> None:
     """Raise the limit as far as the system allows, as the JVM does for Apache Kafka."""
-    import resource
-
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     # macOS starts with 256, and may name an unlimited hard limit that it does not grant.
     for wanted in (hard, max(soft, _MACOS_OPEN_MAX)):
@@ -107,8 +106,6 @@ def restoring_descriptor_limit() -> Callable[[], None] | None:
     Some programs close every possible descriptor, or use `select`. The function takes no lock, so
     it is safe in the fork of a process with threads.
     """
-    import resource
-
     if not _inherited_limits:
         return None
     return partial(resource.setrlimit, resource.RLIMIT_NOFILE, _inherited_limits[0])
@@ -136,10 +133,10 @@ def disk_bytes() -> tuple[int, int]:
 
 def trim_heap() -> None:
     """Return free memory to the system. Only glibc keeps it, and can be asked to."""
-    if sys.platform != "linux":
-        return
-    import ctypes  # not at the top: a start does without it
+    libc.call_if_present("malloc_trim", 0)
 
-    trim = getattr(ctypes.CDLL(None), "malloc_trim", None)  # musl has none
-    if trim is not None:
-        trim(0)
+
+def address_space_limit() -> int | None:
+    """Return the limit that `ulimit -v` sets, in bytes, or None if there is none."""
+    soft, _ = resource.getrlimit(resource.RLIMIT_AS)
+    return None if soft == resource.RLIM_INFINITY else soft

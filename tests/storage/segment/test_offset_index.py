@@ -1,11 +1,13 @@
 from __future__ import annotations
 
+import mmap
 import struct
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import DiskError
 from kbroker.storage.segment.offset_index import OffsetIndex
 from tests.storage.logs import new_disk
@@ -112,3 +114,17 @@ def test_a_full_disk_fails_the_append_and_keeps_the_entries() -> None:
     with pytest.raises(DiskError):
         index.append(1000, 1000)
     assert index.entries == 512
+
+
+@pytest.mark.parametrize("page_bytes", [4096, 16384, 65536])
+def test_a_whole_page_of_the_system_is_written_before_an_entry_is_stored_in_it(
+    page_bytes, monkeypatch, tmp_path
+) -> None:
+    monkeypatch.setattr(mmap, "PAGESIZE", page_bytes)
+    path = tmp_path / "index"
+    path.write_bytes(b"\xff" * (1 << 17))  # which shows how far zeros are written
+    index = OffsetIndex(OsDisk(), str(path), 100, 1 << 17)
+    index.reset()
+    index.append(101, 1)
+    index.release()
+    assert path.read_bytes().index(b"\xff") == page_bytes
