@@ -107,13 +107,13 @@ def test_a_damaged_offset_index_reports_its_defect(content: bytes, reason: str) 
 
 def test_a_full_disk_fails_the_append_and_keeps_the_entries() -> None:
     disk = new_disk()
-    index = OffsetIndex(disk, PATH, 100, 3 * 4096)
-    for i in range(512):
+    index = OffsetIndex(disk, PATH, 100, 3 * mmap.PAGESIZE)
+    for i in range(mmap.PAGESIZE // 8):
         index.append(100 + i, i)
     disk.fail_next("write_at")
     with pytest.raises(DiskError):
-        index.append(1000, 1000)
-    assert index.entries == 512
+        index.append(100_000, 100_000)
+    assert index.entries == mmap.PAGESIZE // 8
 
 
 @pytest.mark.parametrize("page_bytes", [4096, 16384, 65536])
