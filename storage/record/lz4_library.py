@@ -5,7 +5,7 @@ The package lz4 has no wheels for Python 3.15. Both accept and refuse the same b
 
 from __future__ import annotations
 
-from functools import cache
+from functools import cache, partial
 from typing import Protocol
 
 from kbroker.storage.errors import CompressionError
@@ -83,11 +83,13 @@ class _Cramjam:
 
     def compress_frame(self, content: bytes | bytearray | memoryview, level: int) -> bytes:
         # cramjam's own frames always have block checksums, which Kafka does not write.
-        options = {"mode": "high_compression", "compression": level} if level else {}
+        compress = partial(self._lz4.compress_block, store_size=False)
+        if level:
+            compress = partial(compress, mode="high_compression", compression=level)
         parts = [_HEADER]
         for start in range(0, len(content), _BLOCK_BYTES):
             plain = bytes(content[start : start + _BLOCK_BYTES])
-            block = bytes(self._lz4.compress_block(plain, store_size=False, **options))
+            block = bytes(compress(plain))
             if len(block) < len(plain):
                 parts += len(block).to_bytes(4, "little"), block
             else:
