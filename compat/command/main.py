@@ -161,6 +161,7 @@ def _check(plan: RunPlan, run: Run, signals: list[str], deadline: float) -> None
     """Run the checks into `run`, and remove what they made however they end."""
     target = plan.target
     assert target is not None
+    run.served = target.served
     # Even on a disposable broker, the cleanup has no business with anything foreign.
     target.impose_terms(plan.seed, plan.request_timeout_s, is_disposable=False)
     session = session_of(plan.seed)

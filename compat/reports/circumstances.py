@@ -25,7 +25,7 @@ REPEATS, CATCHES_UP, REVOKES = "repeats", "catches up", "revokes"
 
 def has_failed_as_a_whole(response: Tree) -> bool:
     """Return whether a response has error codes, and each rejects the request itself."""
-    return set(_error_codes(response)) in ({"UNKNOWN_SERVER_ERROR"}, {"INVALID_REQUEST"})
+    return error_codes(response) in ({"UNKNOWN_SERVER_ERROR"}, {"INVALID_REQUEST"})
 
 
 def is_unread_timestamp(difference: Difference, field: Field) -> bool:
@@ -67,12 +67,29 @@ def unasked_assignment(difference: Difference, field: Field) -> str | None:
     return CATCHES_UP if 0 < request["member_epoch"] < expected["member_epoch"] else None
 
 
-def _error_codes(tree: Tree) -> Iterator[Tree]:
-    if isinstance(tree, dict) and "error_code" in tree:
-        yield tree["error_code"]
+def error_codes(tree: Tree) -> set[str]:
+    return {str(value) for name, value in leaves(tree) if name.endswith("error_code")}
+
+
+def structs(tree: Tree) -> Iterator[dict[str, Any]]:
+    """Yield every struct of a request or response."""
+    if isinstance(tree, dict):
+        yield tree
     if isinstance(tree, dict | list):
         for one in tree.values() if isinstance(tree, dict) else tree:
-            yield from _error_codes(one)
+            yield from structs(one)
+
+
+def leaves(tree: Tree, name: str = "") -> Iterator[tuple[str, Tree]]:
+    """Yield each plain value and empty list, with the name of its field."""
+    if isinstance(tree, dict):
+        for key, one in tree.items():
+            yield from leaves(one, key)
+    elif tree and isinstance(tree, list):
+        for one in tree:
+            yield from leaves(one, name)
+    else:
+        yield name, tree
 
 
 def _partitions(entries: Any) -> Counter[tuple[str, int]]:

@@ -6,15 +6,12 @@ The sentences are in `impact.toml`. Differences with equal titles are reported t
 from __future__ import annotations
 
 import re
-import tomllib
 from dataclasses import dataclass, replace
 from enum import IntEnum
 from functools import cache
-from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import ABSENT, ANSWERED, CLOSED, GARBLED, NOTE, SILENT, path_below
-from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.schema import tagged, untagged
 
@@ -27,6 +24,8 @@ from .circumstances import (
     unasked_assignment,
 )
 from .results import NULL_OR_EMPTY, ORDER, OTHER_VALUES
+from .stock_clients import APIS, oddity, shut_out
+from .tables import lookup, table
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -36,7 +35,6 @@ if TYPE_CHECKING:
 
     from .results import Difference, Field
 
-APIS = {api.name: api for api in API_TABLE.values()}
 WRITES = re.compile(r"Produce$|Commit|EndTxn|ToTxn|InitProducerId|ShareAcknowledge|DeleteRecords")
 WORDING = re.compile(r"error_message$|^documentation$|^status_detail$")
 BATCH_FIELDS = """size_bytes base_offset leader_epoch magic crc attributes last_offset_delta
@@ -62,10 +60,32 @@ class Cause:
     severity: Severity
     title: str
     why: str
+    clients: tuple[str, ...] = ()  # those that it is known to break
 
 
 def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | None]]:
     """Return a difference's causes, each with its field. Beside another error, no field counts."""
+    found = _causes(check_id, difference)
+    if odd := oddity(check_id, difference):
+        return [(_of_odd_request(cause, odd), field) for cause, field in found]
+    if difference.api == "ApiVersions" and (lacking := shut_out(difference.actual)):
+        title = f"ApiVersions: only new versions of {', '.join(lacking)} are offered"
+        why = "A client that knows only older versions cannot use the API at all."
+        clients = tuple(sorted(set().union(*lacking.values())))
+        grave = Cause(Severity.CLIENTS, title, why, clients)
+        return [(grave if not f or f.path.endswith("min_version") else c, f) for c, f in found]
+    return found
+
+
+def _of_odd_request(cause: Cause, odd: str) -> Cause:
+    """Lower a cause to a detail, unless a stored batch can harm the clients that read it."""
+    if cause.severity is Severity.DATA and lookup("guards", "CORRUPT_MESSAGE") in cause.why:
+        return cause
+    why = f"Stock clients do not send a request with {odd}. {cause.why}"
+    return Cause(max(cause.severity, Severity.DETAIL), cause.title, why)
+
+
+def _causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | None]]:
     api = difference.api
     if difference.is_preparation:
         return [(_of_preparation(difference), None)]
@@ -74,7 +94,7 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
     errors = [one for one in difference.fields if is_error(api, one)]
     failed = tuple(_failed_parts(difference.expected, ""))
     is_rejected = has_failed_as_a_whole(difference.expected)
-    exemption = _lookup("harmless", f"{check_id}: {difference.step}")
+    exemption = lookup("harmless", f"{check_id}: {difference.step}")
     follows = f"It may only follow from the difference in {difference.after}."
     found: list[tuple[Cause, Field | None]] = []
     for field in errors or difference.fields:
@@ -101,7 +121,7 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
             # Returning no records at all is not left open: a consumer would stall.
             if check_id.startswith("fetch.limits/") and field.actual not in ([], None):
                 lesser = "The protocol leaves open how much a fetch returns within its limits."
-        if lesser and not difference.step.endswith(" whole"):
+        if lesser:
             cause = Cause(
                 max(cause.severity, Severity.DETAIL), cause.title, f"{cause.why} {lesser}"
             )
@@ -134,7 +154,7 @@ def _of_preparation(difference: Difference) -> Cause:
         why = f"Its other checks were not judged. The stop may only follow from {difference.after}."
         return Cause(Severity.DETAIL, "A scenario stops after an earlier difference", why)
     title = f"A preparation fails{' at ' if api else ''}{api}: {difference.place}"
-    if harmless := _lookup("harmless", f"preparation: {difference.failure.splitlines()[0]}"):
+    if harmless := lookup("harmless", f"preparation: {difference.failure.splitlines()[0]}"):
         return Cause(Severity.DETAIL, title, f"These checks were not judged. {harmless}")
     why = f"An ordinary request goes wrong, so these checks were not judged. {_purpose(api)}"
     return Cause(Severity.CLIENTS, title, why)
@@ -145,7 +165,7 @@ def _of_test(check_id: str, difference: Difference) -> Cause:
     module, _, name = check_id.partition("/")
     claim = name.partition("[")[0].removeprefix("test_").replace("_", " ")
     is_placeholder = any(one.expected == "-1" for one in difference.fields)
-    if harmless := _lookup("harmless", f"{check_id}: {difference.failure.splitlines()[0]}"):
+    if harmless := lookup("harmless", f"{check_id}: {difference.failure.splitlines()[0]}"):
         severity, why = Severity.DETAIL, harmless
     elif is_placeholder and list(_failed_parts(difference.actual, "")):
         severity, why = (
@@ -164,7 +184,7 @@ def _of_mismatch(module: str, difference: Difference, kind: str) -> tuple[Severi
     if kind not in (OTHER_VALUES, ""):
         cause = _of_error(difference.api, *kind.split(" -> "))
         return cause.severity, cause.why
-    rank, danger = _lookup("tests", module) or ("clients", "Clients can misbehave.")
+    rank, danger = lookup("tests", module) or ("clients", "Clients can misbehave.")
     worst = f"At worst: {danger[0].lower()}{danger[1:]}"
     if not kind:
         return Severity.CLIENTS, f"The test compared no values, so read its failure. {worst}"
@@ -186,8 +206,8 @@ def _of_outcome(check_id: str, api: str, field: Field) -> Cause:
         why = "Most clients ignore them, but a strict decoder, such as this suite's, fails."
         return Cause(Severity.DETAIL, f"{subject}: bytes after the end of the response", why)
     if expected != ANSWERED:
-        return Cause(Severity.DETAIL, title, _sentences()["expected"][expected])
-    return Cause(Severity.CLIENTS, title, f"{_sentences()['actual'][actual]} {_purpose(api)}")
+        return Cause(Severity.DETAIL, title, table("expected")[expected])
+    return Cause(Severity.CLIENTS, title, f"{table('actual')[actual]} {_purpose(api)}")
 
 
 def _of_error(api: str, expected: str, actual: str) -> Cause:
@@ -199,11 +219,11 @@ def _of_error(api: str, expected: str, actual: str) -> Cause:
         why = f"A request that Kafka accepts is refused. {_reaction(actual)} {_purpose(api)}"
         return Cause(Severity.CLIENTS, title, why)
     if actual in ("NONE", "DUPLICATE_SEQUENCE_NUMBER"):  # a producer takes both as a success
-        guard = _lookup("guards", expected)
+        guard = lookup("guards", expected)
         if guard and WRITES.search(api):
             return Cause(Severity.DATA, title, f"A write that Kafka refuses succeeds. {guard}")
         why = f"The client is told of a success where Kafka refuses. {_reaction(expected)}"
-        is_known = _lookup("reactions", expected)
+        is_known = lookup("reactions", expected)
         return Cause(Severity.CLIENTS if is_known else Severity.DETAIL, title, why)
     is_alike = _action(expected) == _action(actual)
     why = f"{_reaction(expected)} {_reaction(actual)}"
@@ -239,6 +259,10 @@ def _of_field(api: str, field: Field, *, is_beside_error: bool) -> Cause:
     if field.path.endswith(ORDER):
         why = "The protocol allows any order. Only code that matches by position is affected."
         return Cause(Severity.DETAIL, f"{api}: {name} in another order", why)
+    change = f"{api} {field.path}: {str(field.expected)[:40]} -> {str(field.actual)[:40]}"
+    if not is_beside_error and (known := lookup("broke", change)):
+        client, title, why = known
+        return Cause(Severity.CLIENTS, f"{api}: {title}", why, (client,))
     if WORDING.search(name):
         why = f"People read {name} in logs and tools. Only code that matches the text is affected."
         return Cause(Severity.WORDING, f"{api}: other text in {name}", why)
@@ -256,7 +280,7 @@ def _of_field(api: str, field: Field, *, is_beside_error: bool) -> Cause:
         how = "lacks entries" if len(field.actual) < len(field.expected) else "has more entries"
     else:
         how = "differs"
-    known = _lookup("fields", f"{api}.{name}")
+    known = lookup("fields", f"{api}.{name}")
     severity, why = known or ("detail", f"Code that reads {name} gets another value.")
     return Cause(Severity[severity.upper()], f"{api}: {name} {how}", f"{why} {_purpose(api)}")
 
@@ -273,7 +297,7 @@ def _failed_parts(response: Tree, path: str) -> Iterator[str]:
 def _action(code: str) -> str:
     known = ErrorCode.__members__.get(code)
     default = "retries" if known is not None and known.retriable else "fails the call"
-    return _lookup("reactions", code) or default
+    return lookup("reactions", code) or default
 
 
 def _reaction(code: str) -> str:
@@ -281,19 +305,8 @@ def _reaction(code: str) -> str:
 
 
 def _purpose(api: str) -> str:
-    found = _lookup("apis", api)
+    found = lookup("apis", api)
     return f"{api} is how {found}." if found else ""
-
-
-def _lookup(table: str, name: str) -> Any:
-    """Return the first entry of a table in impact.toml whose pattern matches the whole name."""
-    entries = _sentences()[table].items()
-    return next((value for pattern, value in entries if re.fullmatch(pattern, name)), None)
-
-
-@cache
-def _sentences() -> dict[str, Any]:
-    return tomllib.loads(Path(__file__).with_suffix(".toml").read_text("utf-8"))
 
 
 @cache

@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import ABSENT, ANSWERED, CLOSED, FRAMES, GARBLED, NOTE, SILENT
 
+from .circumstances import leaves
+
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable
 
     from kbroker.compat.tree import Tree
 
@@ -77,7 +79,7 @@ def readable_step(step: str, api: str, version: int, request: Tree) -> str:
     A word and a number, such as "isolation 2", become the one field of the request that has the
     word in its name and the number as its value.
     """
-    numbers = set(_numbers(request))
+    numbers = {(name, str(value)) for name, value in leaves(request) if type(value) is int}
 
     def field(match: re.Match[str]) -> str:
         found = [
@@ -129,18 +131,6 @@ def readable_text(text: str) -> str:
     for pattern, words in PARTS.items():
         text = re.sub(pattern, words, text)
     return text
-
-
-def _numbers(tree: Tree, name: str = "") -> Iterator[tuple[str, str]]:
-    """Yield the name and the text of each whole number in a request."""
-    if isinstance(tree, dict):
-        for key, one in tree.items():
-            yield from _numbers(one, key)
-    elif isinstance(tree, list):
-        for one in tree:
-            yield from _numbers(one, name)
-    elif type(tree) is int:
-        yield name, str(tree)
 
 
 def _ordinal(number: int) -> str:

@@ -110,6 +110,7 @@ class Run:
     ended: str | None = None
     left_behind: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    served: dict[int, range] = field(default_factory=dict)  # the broker's versions, by API key
     has_matrix: bool = False  # whether the report also counts by item, client and API version
 
 

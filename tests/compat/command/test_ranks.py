@@ -81,7 +81,6 @@ def test_another_error_is_a_detail_only_if_clients_react_to_it_in_the_same_way()
         ("frames.a", "a", DETAIL),
         ("fetch.odd_fields", "a", DETAIL),
         ("a.b", "a partition twice", DETAIL),
-        ("offsets.ends_of_epochs", "v4 epoch -1", DETAIL),
         ("offsets.ends_of_epochs", "v4 epoch 1", CLIENTS),
         ("transactions.ends", "v4 abort of nothing", DETAIL),
         ("transactions.ends", "v4 abort", CLIENTS),
@@ -202,3 +201,39 @@ def test_a_missing_assignment_breaks_clients():
 def test_more_than_kafka_returns_is_a_detail_if_it_fails_the_whole_request(codes, label):
     expected = {"brokers": [], "topics": [{"error_code": code} for code in codes]}
     assert ranks("Metadata", expected, expected | {"brokers": [{"port": 1}]}) == [label]
+
+
+@pytest.mark.parametrize(
+    ("api", "name", "sent", "unsent"),
+    [
+        ("OffsetForLeaderEpoch", "leader_epoch", 1, -1),
+        ("Fetch", "current_leader_epoch", -1, -2),
+        ("Fetch", "isolation_level", 1, 2),
+        ("ListOffsets", "replica_id", -1, 1),
+        ("Produce", "acks", -1, -2),
+        ("Produce", "crc", "right", "wrong"),
+        ("JoinGroup", "group_id", "a", ""),
+    ],
+)
+def test_only_a_request_that_stock_clients_send_can_break_them(api, name, sent, unsent):
+    found = [of_codes(api, "NONE", "INVALID_REQUEST", request={name: v}) for v in (sent, unsent)]
+    assert found == [CLIENTS, DETAIL]
+
+
+def test_a_malformed_batch_that_is_stored_still_risks_data():
+    assert of_codes("Produce", "CORRUPT_MESSAGE", "NONE", request={"crc": "wrong"}) == DATA
+
+
+@pytest.mark.parametrize(
+    ("code", "text", "label"),
+    [("NONE", "Success", CLIENTS), ("NONE", "", WORDING), ("INVALID_REQUEST", "No", WORDING)],
+)
+def test_an_error_message_breaks_clients_only_beside_a_success(code, text, label):
+    both = ({"error_code": code, "error_message": one} for one in (None, text))
+    assert ranks("DescribeConfigs", *both) == [label]
+
+
+@pytest.mark.parametrize(("oldest", "label"), [(11, DETAIL), (12, CLIENTS)])
+def test_dropping_old_versions_breaks_the_clients_that_know_no_newer_one(oldest, label):
+    both = ({"api_keys": [{"api_key": 1, "min_version": one}]} for one in (4, oldest))
+    assert ranks("ApiVersions", *both) == [label]
