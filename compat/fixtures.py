@@ -151,8 +151,7 @@ def _skip_unless_served(config: pytest.Config, keys: Collection[int]) -> None:
 def _served(broker: Broker) -> dict[int, range]:
     """Return the versions of each API that a broker advertises."""
     with RawClient(broker.host, broker.port) as raw:
-        answer = raw.ask(ApiVersionsRequest(), 0, ApiVersionsResponse)
-    return {one.api_key: range(one.min_version, one.max_version + 1) for one in answer.api_keys}
+        return raw.served
 
 
 @pytest.fixture(scope="session")

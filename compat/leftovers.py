@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.guard import GROUP
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import NotServed, Prefer
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode, ProtocolError
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest, AlterConfigsResource
-from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -57,28 +57,12 @@ NO_RIGHTS = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.CLUSTER_AUTHORIZATI
 NO_DELETION = (*NO_RIGHTS, ErrorCode.TOPIC_DELETION_DISABLED, ErrorCode.POLICY_VIOLATION)
 
 
-class NotServed(ValueError):
-    """The broker does not advertise an API."""
-
-
 class Asker(RawClient):
     """A connection that sends each request in the newest version that both sides know."""
 
-    def __init__(self, host: str, port: int, timeout_s: float = 60) -> None:
-        super().__init__(host, port, timeout_s)
-        try:
-            found = self.ask(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys
-        except BaseException:
-            self.close()
-            raise
-        self.served = {one.api_key: range(one.min_version, one.max_version + 1) for one in found}
-
     def version(self, request: type[Message], at_most: int = 99) -> int:
         """Return the version in which a request is sent, or -1 if there is none."""
-        api = API_TABLE[request.API_KEY or 0]
-        served = self.served.get(api.key, range(0))
-        version = min(served.stop - 1, api.max_version, at_most)
-        return version if version in served else -1
+        return self.version_of(request, Prefer(at_most))
 
     def newest(self, request: Message, at_most: int = 99) -> Any:
         """Send a request and return its response. Raises NotServed."""

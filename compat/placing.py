@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.waiting import read_until
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import Prefer
 from kbroker.wire.messages.create_topics import CreatableReplicaAssignment
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 
@@ -36,9 +37,9 @@ def is_coordinated_by(broker: Broker, name: str) -> bool:
     with RawClient(broker.host, broker.port) as raw:
 
         def coordinator(kind: int) -> int:
-            request = FindCoordinatorRequest(key=name, key_type=kind)
+            request = FindCoordinatorRequest(coordinator_keys=[name], key_type=kind)
             return read_until(
-                lambda: raw.ask(request, 1, FindCoordinatorResponse),
+                lambda: raw.ask(request, Prefer(4), FindCoordinatorResponse).coordinators[0],
                 lambda found: not found.error_code,
             ).node_id
 

@@ -17,6 +17,7 @@ from kbroker.compat.brokers import Address, ApacheKafka, Kbroker
 from kbroker.compat.checking import CHECKS
 from kbroker.compat.leftovers import remove
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import NotServed
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
@@ -139,6 +140,22 @@ def not_judged(item: pytest.Item) -> str | None:
     needs_java = item.get_closest_marker("java") or "java" in fixtures or "java" in parameters
     missing = missing_java()
     return f"needs Java: {missing} is not installed" if needs_java and missing else None
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_setup(item: pytest.Item) -> Generator[None, None, None]:
+    yield from pytest_runtest_call(item)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+    """Skip a test that needs what someone else's broker lacks. On our own broker it fails."""
+    try:
+        yield
+    except NotServed as error:
+        if item.config.getoption("bootstrap"):
+            pytest.skip(str(error))
+        raise
 
 
 # The outermost wrapper, so that it adds to the counts of kbroker's own plugin.

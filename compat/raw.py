@@ -11,8 +11,14 @@ import struct
 import time
 from collections import deque
 from dataclasses import dataclass, field
+from functools import cached_property
 from math import inf
 from typing import TYPE_CHECKING, ClassVar, Self, TypeVar
+
+from kbroker.compat.kit.frames import body_position, request_frame
+from kbroker.compat.served import Prefer, fitted, nearest, restored
+from kbroker.wire.codec import decode
+from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -62,7 +68,8 @@ class RawClient:
         self._socket = socket.create_connection((host, port), timeout=self.capped(timeout_s))
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._correlation_id = 0
-        self._sent: dict[int, Message] = {}  # by correlation id, until the response is read
+        # Requests as written and as sent, by correlation id, until the response is read.
+        self._sent: dict[int, tuple[Message, Message]] = {}
         self._is_logging_in = False
         self._renew_at = inf  # the SASL session
         self._unanswered: float = 0  # frames; infinite once that is unknown
@@ -119,40 +126,56 @@ class RawClient:
         """Set the timeout of later reads and writes."""
         self._socket.settimeout(self.capped(timeout_s))
 
-    def ask(self, request: Message, version: int, response: type[R]) -> R:
-        """Send a request and read its response, of the class given."""
+    @cached_property
+    def served(self) -> dict[int, range]:
+        """Return the advertised versions by API key. At first, no response may be outstanding."""
+        frame = self.exchange(request_frame(ApiVersionsRequest(), 0, 0, CLIENT_ID))
+        position = body_position(ApiVersionsRequest.API_KEY, 0, frame, 0)
+        found = decode(ApiVersionsResponse, 0, frame, position).api_keys
+        return {one.api_key: range(one.min_version, one.max_version + 1) for one in found}
+
+    def version_of(self, message: type[Message], version: int | Prefer) -> int:
+        """Return the version in which a request is sent, or -1 if there is none."""
+        if isinstance(version, int):
+            return version
+        found = nearest(self.served, message.API_KEY or 0, version)
+        return -1 if found is None else found
+
+    def ask(self, request: Message, version: int | Prefer, response: type[R]) -> R:
+        """Send a request and read its response, of the class given.
+
+        Pass a number only if that version is under test. With `Prefer`, this may raise NotServed.
+        """
         correlation_id = self.send(request, version)
         return self.receive(correlation_id, version, response)
 
-    def send(self, request: Message, version: int) -> int:
+    def send(self, request: Message, version: int | Prefer) -> int:
         """Send a request without waiting, and return its correlation id."""
-        # Imported here, since a client of whole frames needs none of kbroker.
-        from kbroker.compat.kit.frames import request_frame
-
+        sent = request
+        if isinstance(version, Prefer):
+            sent, version = fitted(request, version, self.served)
         noting = type(self).noting
         self._correlation_id += 1
         if not self._is_logging_in:
             if noting is not None:
                 noting(request.API_KEY or 0, version)
-            self._sent[self._correlation_id] = request
-            RawClient.latest = request, version, None
-        self.send_frame(request_frame(request, version, self._correlation_id, CLIENT_ID))
+            self._sent[self._correlation_id] = request, sent
+            RawClient.latest = sent, version, None
+        self.send_frame(request_frame(sent, version, self._correlation_id, CLIENT_ID))
         return self._correlation_id
 
-    def receive(self, correlation_id: int, version: int, response: type[R]) -> R:
+    def receive(self, correlation_id: int, version: int | Prefer, response: type[R]) -> R:
         """Read the next response, which must be to that request."""
-        from kbroker.compat.kit.frames import body_position
-        from kbroker.wire.codec import decode
-
-        request = self._sent.pop(correlation_id, None)
-        RawClient.latest = None if request is None else (request, version, None)
+        request, sent = self._sent.pop(correlation_id, (None, None))
+        used = self.version_of(response, version)
+        RawClient.latest = None if sent is None else (sent, used, None)
         frame = self.read_frame()
-        position = body_position(response.API_KEY or 0, version, frame, correlation_id)
-        decoded = self.screened(decode(response, version, frame, position))
-        RawClient.latest = None if request is None else (request, version, decoded)
-        if request is not None and self.terms is not None:
-            RawClient.history.append((request, version, decoded))
-        return decoded
+        position = body_position(response.API_KEY or 0, used, frame, correlation_id)
+        decoded = self.screened(decode(response, used, frame, position))
+        RawClient.latest = None if sent is None else (sent, used, decoded)
+        if sent is not None and self.terms is not None:
+            RawClient.history.append((sent, used, decoded))
+        return restored(request, version, used, decoded) if isinstance(version, Prefer) else decoded
 
     def exchange(self, frame: bytes) -> bytes:
         """Send one request frame and read one response frame."""

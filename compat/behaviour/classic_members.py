@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.served import Prefer
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import (
@@ -41,10 +42,10 @@ def classic_request(group: str, topic: str, member_id: str = "") -> JoinGroupReq
 
 
 def classic_join(raw: RawClient, request: JoinGroupRequest) -> JoinGroupResponse:
-    joined = raw.ask(request, 9, JoinGroupResponse)
+    joined = raw.ask(request, Prefer(9), JoinGroupResponse)
     if joined.error_code == ErrorCode.MEMBER_ID_REQUIRED:
         request.member_id = joined.member_id
-        joined = raw.ask(request, 9, JoinGroupResponse)
+        joined = raw.ask(request, Prefer(9), JoinGroupResponse)
     assert_none(joined.error_code)
     return joined
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.kit import request_for
+from kbroker.compat.served import Prefer
 from kbroker.storage.record.batch import BatchHeader, records
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
@@ -17,8 +18,10 @@ from kbroker.wire.messages.create_topics import (
 
 from .topic_requests import (
     LATEST,
+    TopicId,
     assert_none,
     await_leaders,
+    describe,
     fetch,
     fetch_request,
     list_offset,
@@ -52,13 +55,13 @@ class Topic:
 def compacted_topic(raw: RawClient, name: str, config: dict[str, str]) -> Topic:
     """Create a compacted topic. Skips the test if the broker refuses compaction."""
     (made,) = raw.ask(
-        request_for.create_topic(name, configs=config), 7, CreateTopicsResponse
+        request_for.create_topic(name, configs=config), Prefer(7), CreateTopicsResponse
     ).topics
     if made.error_code in REFUSED:
         pytest.skip(f"cleanup.policy=compact is refused: {made.error_message}")
     assert_none(made.error_code)
     await_leaders(raw, name, 1)
-    return Topic(name, made.topic_id)
+    return Topic(name, TopicId.of(describe(raw, name)))
 
 
 def write(raw: RawClient, topic: str, *records: tuple[bytes, bytes | None], codec: Codec) -> None:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import read_until
+from kbroker.compat.served import Prefer
 from kbroker.wire.codec import encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import (
@@ -36,7 +37,6 @@ from kbroker.wire.messages.sync_group import (
 )
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
-from .release import versions
 from .topic_requests import assert_none
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ def coordinate(raw: RawClient, group: str) -> None:
     """Wait until the group's coordinator responds."""
     request = FindCoordinatorRequest(coordinator_keys=[group])
     read_until(
-        lambda: raw.ask(request, 6, FindCoordinatorResponse).coordinators[0],
+        lambda: raw.ask(request, Prefer(6), FindCoordinatorResponse).coordinators[0],
         lambda found: (
             not found.error_code and fetch_offsets(raw, group).error_code not in RETRIABLE
         ),
@@ -90,7 +90,9 @@ def join_request(
     )
 
 
-def join(raw: RawClient, request: JoinGroupRequest, version: int = 9) -> JoinGroupResponse:
+def join(
+    raw: RawClient, request: JoinGroupRequest, version: int | Prefer = Prefer(9)
+) -> JoinGroupResponse:
     """Join, with the second request that a dynamic member needs for its id."""
     response = raw.ask(request, version, JoinGroupResponse)
     if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
@@ -117,7 +119,7 @@ def sync(
         protocol_type="consumer",
         protocol_name=protocol_name,
     )
-    return raw.ask(request, 5, SyncGroupResponse)
+    return raw.ask(request, Prefer(5), SyncGroupResponse)
 
 
 def heartbeat(
@@ -127,13 +129,15 @@ def heartbeat(
     request = HeartbeatRequest(
         group_id=group, generation_id=generation, member_id=member_id, group_instance_id=instance
     )
-    return raw.ask(request, 4, HeartbeatResponse).error_code
+    return raw.ask(request, Prefer(4), HeartbeatResponse).error_code
 
 
 def leave(raw: RawClient, group: str, *members: tuple[str, str | None]) -> LeaveGroupResponse:
     """Send LeaveGroup for members given as (member id, instance id)."""
     identities = [MemberIdentity(member_id=m, group_instance_id=i) for m, i in members]
-    return raw.ask(LeaveGroupRequest(group_id=group, members=identities), 5, LeaveGroupResponse)
+    return raw.ask(
+        LeaveGroupRequest(group_id=group, members=identities), Prefer(5), LeaveGroupResponse
+    )
 
 
 def commit(
@@ -148,7 +152,7 @@ def commit(
     member_id: str = "",
     instance: str | None = None,
     leader_epoch: int = -1,
-    version: int = 9,
+    version: int | Prefer = Prefer(9),
 ) -> int:
     """Commit one offset and return the partition's error code."""
     request = request_for.commit(
@@ -185,12 +189,12 @@ def fetch_offsets(
         groups=[OffsetFetchRequestGroup(group_id=group, topics=wanted)],
         require_stable=require_stable,
     )
-    return raw.ask(request, 9, OffsetFetchResponse).groups[0]
+    return raw.ask(request, Prefer(9), OffsetFetchResponse).groups[0]
 
 
 def describe_group(raw: RawClient, group: str) -> DescribedGroup:
-    version = max(versions(DescribeGroupsRequest, last=6))
-    return raw.ask(DescribeGroupsRequest(groups=[group]), version, DescribeGroupsResponse).groups[0]
+    request = DescribeGroupsRequest(groups=[group])
+    return raw.ask(request, Prefer(6), DescribeGroupsResponse).groups[0]
 
 
 def stable_member(raw: RawClient, group: str, **options: str) -> JoinGroupResponse:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.producers import ProducerState
 from kbroker.compat.kit.waiting import read_until
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
 
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.produce import PartitionProduceResponse
 
 
-def new_producer(raw: RawClient, version: int = 4) -> int:
+def new_producer(raw: RawClient, version: int | Prefer = Prefer(4)) -> int:
     """Get a new producer id."""
     request = ProducerState().init_request()
     # Apache Kafka has no producer ids yet right after its start.

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.waiting import attempts, comes_to
+from kbroker.compat.served import Prefer
 from kbroker.storage.record.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
@@ -230,7 +231,7 @@ def configure(raw: RawClient, group: str, config: dict[str, str | None]) -> None
         resource_type=GROUP_RESOURCE, resource_name=group, configs=changes
     )
     request = IncrementalAlterConfigsRequest(resources=[resource])
-    (answer,) = raw.ask(request, 1, IncrementalAlterConfigsResponse).responses
+    (answer,) = raw.ask(request, Prefer(1), IncrementalAlterConfigsResponse).responses
     assert ErrorCode(answer.error_code) == ErrorCode.NONE, answer.error_message
     expected = {key: value for key, value in config.items() if value is not None}
     comes_to(lambda: _configured(raw, group, expected), expected)
@@ -241,7 +242,7 @@ def _configured(raw: RawClient, group: str, keys: dict[str, str]) -> dict[str, s
         resource_type=GROUP_RESOURCE, resource_name=group, configuration_keys=list(keys)
     )
     request = DescribeConfigsRequest(resources=[resource])
-    (found,) = raw.ask(request, 4, DescribeConfigsResponse).results
+    (found,) = raw.ask(request, Prefer(4), DescribeConfigsResponse).results
     return {one.name: one.value for one in found.configs if one.name in keys}
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import Prefer
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:
@@ -38,11 +39,11 @@ def _usable(address: str) -> bool:
 def assert_served(host: str, port: int) -> None:
     for address in addresses(host, port):
         with RawClient(address, port) as raw:
-            raw.ask(MetadataRequest(topics=[]), 4, MetadataResponse)
+            raw.ask(MetadataRequest(topics=[]), Prefer(4), MetadataResponse)
 
 
 def test_every_advertised_address_is_served(raw: RawClient) -> None:
-    brokers = raw.ask(MetadataRequest(topics=[]), 4, MetadataResponse).brokers
+    brokers = raw.ask(MetadataRequest(topics=[]), Prefer(4), MetadataResponse).brokers
     assert brokers
     for one in brokers:
         assert addresses(one.host, one.port), f"{one.host} has no address here"

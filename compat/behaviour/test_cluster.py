@@ -8,6 +8,7 @@ import pytest
 
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
@@ -29,7 +30,7 @@ def test_describe_cluster_returns_the_same_cluster_id_and_broker_as_metadata(
 ) -> None:
     response = raw.ask(DescribeClusterRequest(), version, DescribeClusterResponse)
     assert_none(response.error_code)
-    metadata = raw.ask(MetadataRequest(topics=[]), 12, MetadataResponse)
+    metadata = raw.ask(MetadataRequest(topics=[]), Prefer(12), MetadataResponse)
     assert response.cluster_id == metadata.cluster_id
     assert len(response.cluster_id) == 22
     (node,) = response.brokers
@@ -40,18 +41,18 @@ def test_describe_cluster_returns_the_same_cluster_id_and_broker_as_metadata(
 
 def test_cluster_authorized_operations_are_returned_when_requested(raw: RawClient) -> None:
     request = DescribeClusterRequest(include_cluster_authorized_operations=True)
-    response = raw.ask(request, 1, DescribeClusterResponse)
+    response = raw.ask(request, Prefer(1), DescribeClusterResponse)
     assert response.cluster_authorized_operations == ALL_CLUSTER_OPERATIONS
     metadata = raw.ask(
         MetadataRequest(topics=[], include_cluster_authorized_operations=True),
-        10,
+        Prefer(10),
         MetadataResponse,
     )
     assert metadata.cluster_authorized_operations == ALL_CLUSTER_OPERATIONS
 
 
 def test_a_broker_refuses_describe_cluster_for_other_endpoint_types(raw: RawClient) -> None:
-    response = raw.ask(DescribeClusterRequest(endpoint_type=2), 1, DescribeClusterResponse)
+    response = raw.ask(DescribeClusterRequest(endpoint_type=2), Prefer(1), DescribeClusterResponse)
     assert_error(response.error_code, ErrorCode.MISMATCHED_ENDPOINT_TYPE)
-    response = raw.ask(DescribeClusterRequest(endpoint_type=7), 1, DescribeClusterResponse)
+    response = raw.ask(DescribeClusterRequest(endpoint_type=7), Prefer(1), DescribeClusterResponse)
     assert_error(response.error_code, ErrorCode.UNSUPPORTED_ENDPOINT_TYPE)

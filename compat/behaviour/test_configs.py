@@ -10,6 +10,7 @@ from kbroker.compat import apache
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, describe, make_topic
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -54,7 +55,7 @@ def ask(
     kind: int = TOPIC,
     keys: list[str] | None = None,
     *,
-    version: int = 4,
+    version: int | Prefer = Prefer(4),
     documentation: bool = False,
 ) -> DescribeConfigsResult:
     wanted = DescribeConfigsResource(
@@ -63,7 +64,7 @@ def ask(
     request = DescribeConfigsRequest(
         resources=[wanted],
         include_synonyms=True,
-        include_documentation=documentation and version >= 3,
+        include_documentation=documentation,
     )
     return raw.ask(request, version, DescribeConfigsResponse).results[0]
 
@@ -79,7 +80,7 @@ def alter(
     *changes: tuple[str, int, str | None],
     kind: int = TOPIC,
     validate_only: bool = False,
-    version: int = 1,
+    version: int | Prefer = Prefer(1),
 ) -> tuple[int, str | None]:
     """Send IncrementalAlterConfigs and return the error code and message."""
     configs = [AlterableConfig(name=k, config_operation=o, value=v) for k, o, v in changes]

@@ -32,6 +32,7 @@ from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, m
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import attempts, comes_to
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import (
@@ -394,6 +395,6 @@ def test_a_group_converts_from_classic_to_consumer_and_back_without_downtime(
     )
     classic = classic_join(raw, classic_request(group, topic, classic.member_id))
     assert [one.member_id for one in classic.members] == [classic.member_id]
-    found = raw.ask(request_for.committed_offsets(group), 9, OffsetFetchResponse).groups[0]
+    found = raw.ask(request_for.committed_offsets(group), Prefer(9), OffsetFetchResponse).groups[0]
     assert found.topics[0].partitions[0].committed_offset == 3
     assert_none(leave(raw, group, (classic.member_id, None)).error_code)

@@ -13,9 +13,11 @@ from kbroker.compat.behaviour.groups import (
     heartbeat,
     stable_member,
 )
+from kbroker.compat.behaviour.release import served_versions
 from kbroker.compat.behaviour.topic_requests import assert_none, make_topic
 from kbroker.compat.behaviour.transactions import coordinate_transactions, init_producer_id, retried
 from kbroker.compat.kit.producers import TRANSACTION
+from kbroker.compat.served import Prefer
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 
 if TYPE_CHECKING:
@@ -66,12 +68,12 @@ def test_a_transactional_id_does_not_disturb_a_group_of_the_same_name(
 
     def look_up() -> list[tuple[str, int, int]]:
         request = FindCoordinatorRequest(coordinator_keys=[group])
-        found = raw.ask(request, 4, FindCoordinatorResponse).coordinators
+        found = raw.ask(request, Prefer(4), FindCoordinatorResponse).coordinators
         return [(one.key, one.node_id, one.error_code) for one in found]
 
     before = describe_group(raw, group), look_up()
     assert before[0].group_state == "Stable"
-    for version in range(1, 7):
+    for version in served_versions(raw, FindCoordinatorRequest, 1):
         names = {"key": group} if version < 4 else {"coordinator_keys": [group, group + "-other"]}
         request = FindCoordinatorRequest(key_type=TRANSACTION, **names)
         raw.ask(request, version, FindCoordinatorResponse)

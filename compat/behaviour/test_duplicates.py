@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.behaviour.idempotent_producer import Producer, new_producer
+from kbroker.compat.behaviour.release import served_versions
 from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
     assert_error,
@@ -17,6 +18,7 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.kit.batches import batch
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -36,7 +38,9 @@ def producer(raw: RawClient, unique: Callable[[str], str]) -> Producer:
 
 @pytest.mark.item(6)
 def test_every_init_producer_id_returns_a_new_id(raw: RawClient) -> None:
-    assert len({new_producer(raw, version) for version in range(6) for _ in range(3)}) == 18
+    ids = [new_producer(raw)]
+    ids += [new_producer(raw, v) for v in served_versions(raw, InitProducerIdRequest) * 3]
+    assert len(set(ids)) == len(ids)
 
 
 def test_a_duplicate_of_one_of_the_last_five_batches_returns_its_original_offset(

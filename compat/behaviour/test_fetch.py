@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.release import require, versions
 from kbroker.compat.behaviour.topic_requests import (
     assert_error,
     assert_none,
@@ -23,6 +23,7 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_topics import (
     DeleteTopicsRequest,
@@ -98,7 +99,7 @@ def test_only_the_first_partition_of_a_fetch_may_exceed_max_bytes(
     request.topics[0].partitions.append(
         FetchPartition(partition=1, fetch_offset=0, partition_max_bytes=1 << 20)
     )
-    response = raw.ask(request, 17, FetchResponse)
+    response = raw.ask(request, Prefer(17), FetchResponse)
     sizes = [len(bytes_of(p)) for p in response.responses[0].partitions]
     assert sizes[0] > 5_000
     assert sizes[1] == 0
@@ -178,7 +179,7 @@ def test_a_fetch_of_an_unknown_topic_or_partition_fails_without_waiting(
     request = request_for.fetch(
         unique("absent"), 0, partition_max_bytes=1000, max_wait_ms=LONG_MS, min_bytes=1
     )
-    response = raw.ask(request, 12, FetchResponse)
+    response = raw.ask(request, Prefer(12), FetchResponse)
     code = response.responses[0].partitions[0].error_code
     assert_error(code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     found = fetch(raw, fetch_request(five[1], 0, partition=9, max_wait_ms=LONG_MS))
@@ -190,10 +191,11 @@ def test_a_fetch_of_an_unknown_topic_or_partition_fails_without_waiting(
 def test_the_id_of_a_deleted_topic_is_unknown_after_its_name_is_reused(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
+    require(raw, FetchRequest, 13)
     name = unique("again")
     old_id = make_topic(raw, name)
     request = DeleteTopicsRequest(topics=[DeleteTopicState(name=name)], timeout_ms=10_000)
-    assert_none(raw.ask(request, 6, DeleteTopicsResponse).responses[0].error_code)
+    assert_none(raw.ask(request, Prefer(6), DeleteTopicsResponse).responses[0].error_code)
     new_id = make_topic(raw, name)
     assert new_id != old_id
     found = fetch(raw, fetch_request(old_id, 0, max_wait_ms=LONG_MS))

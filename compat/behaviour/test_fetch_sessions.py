@@ -11,6 +11,7 @@ from kbroker.compat.behaviour.topic_requests import (
     assert_error,
     assert_none,
     make_topic,
+    name_of,
     produce,
 )
 from kbroker.compat.kit.batches import batch
@@ -55,11 +56,11 @@ class Session:
             min_bytes=0,
             session_id=self.session_id,
             session_epoch=self.epoch,
-            topics=[FetchTopic(topic_id=self.topic_id, partitions=partitions)]
+            topics=[FetchTopic(name_of(self.topic_id), self.topic_id, partitions=partitions)]
             if partitions
             else [],
             forgotten_topics_data=[
-                ForgottenTopic(topic_id=self.topic_id, partitions=list(forgotten))
+                ForgottenTopic(name_of(self.topic_id), self.topic_id, partitions=list(forgotten))
             ]
             if forgotten
             else [],

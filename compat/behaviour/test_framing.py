@@ -16,9 +16,11 @@ from kbroker.compat.behaviour.topic_requests import (
     fetch_request,
     make_topic,
 )
+from kbroker.compat.differential.scenario_runner import askable
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import ConnectionClosed, RawClient
+from kbroker.compat.served import Prefer
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
@@ -62,6 +64,8 @@ def test_an_unsupported_api_or_version_closes_the_connection(
     broker: Broker, key: int, version: int
 ) -> None:
     with RawClient(broker.host, broker.port) as raw:
+        if version in askable(raw.served, raw.served).get(key, ()):
+            pytest.skip("the broker advertises this version")
         raw.send_frame(struct.pack(">hhih6s", key, version, 1, 6, b"compat") + bytes(64))
         with pytest.raises(ConnectionClosed):
             raw.read_frame()
@@ -97,12 +101,14 @@ def test_responses_come_in_the_order_of_the_requests(
     started = time.monotonic()
     waiting = fetch_request(topic_id, 0, max_wait_ms=700)
     first = raw.send(waiting, FETCH_VERSION)
-    second = raw.send(MetadataRequest(topics=[]), 12)
-    third = raw.send(ApiVersionsRequest(client_software_name="c", client_software_version="1"), 4)
+    second = raw.send(MetadataRequest(topics=[]), Prefer(12))
+    third = raw.send(
+        ApiVersionsRequest(client_software_name="c", client_software_version="1"), Prefer(4)
+    )
     assert_none(raw.receive(first, FETCH_VERSION, FetchResponse).error_code)
     assert time.monotonic() - started >= 0.6
-    assert raw.receive(second, 12, MetadataResponse).brokers
-    assert_none(raw.receive(third, 4, ApiVersionsResponse).error_code)
+    assert raw.receive(second, Prefer(12), MetadataResponse).brokers
+    assert_none(raw.receive(third, Prefer(4), ApiVersionsResponse).error_code)
 
 
 def test_many_produces_in_flight_are_appended_in_order(

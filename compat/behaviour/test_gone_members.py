@@ -18,6 +18,7 @@ from kbroker.compat.behaviour.groups import (
 )
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.compat.kit.waiting import until
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
@@ -31,7 +32,7 @@ pytestmark = [pytest.mark.item(22)]
 
 SESSION_MS = 6000  # the least that brokers take, group.min.session.timeout.ms
 ALMOST_S = SESSION_MS / 1000 - 1
-JOIN_VERSION, LEAVE_VERSION = 9, 5
+JOIN_VERSION, LEAVE_VERSION = Prefer(9, oldest=4), Prefer(5)
 
 
 def close(raw: RawClient) -> None:

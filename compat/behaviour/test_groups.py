@@ -24,10 +24,11 @@ from kbroker.compat.behaviour.groups import (
     subscription,
     sync,
 )
-from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.release import require, serves
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.compat.kit.waiting import attempts, comes_to, read_until, until
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.describe_groups import (
@@ -36,7 +37,7 @@ from kbroker.wire.messages.describe_groups import (
 )
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
-from kbroker.wire.messages.join_group import JoinGroupResponse
+from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
@@ -57,7 +58,7 @@ def test_the_first_find_coordinator_succeeds_or_fails_with_a_retriable_error(
     with RawClient(broker.host, broker.port) as raw:
         request = FindCoordinatorRequest(coordinator_keys=["first"])
         for _ in attempts("no coordinator is available"):
-            found = raw.ask(request, 4, FindCoordinatorResponse).coordinators[0]
+            found = raw.ask(request, Prefer(4), FindCoordinatorResponse).coordinators[0]
             if not found.error_code:
                 break
             assert_error(found.error_code, ErrorCode.COORDINATOR_NOT_AVAILABLE)
@@ -89,7 +90,7 @@ def test_every_find_coordinator_version_finds_the_group_coordinator(
 @pytest.mark.item(21)
 def test_an_unknown_kind_of_coordinator_is_refused(raw: RawClient) -> None:
     request = FindCoordinatorRequest(coordinator_keys=["x"], key_type=9)
-    (found,) = raw.ask(request, 6, FindCoordinatorResponse).coordinators
+    (found,) = raw.ask(request, Prefer(6), FindCoordinatorResponse).coordinators
     assert_error(found.error_code, ErrorCode.INVALID_REQUEST)
 
 
@@ -126,13 +127,13 @@ def test_every_join_group_version_forms_a_group(raw: RawClient, group: str, vers
 def test_an_invalid_join_group_request_gets_the_matching_error(
     raw: RawClient, group: str, changes: dict[str, object], error: ErrorCode
 ) -> None:
-    response = raw.ask(join_request(group, **changes), 9, JoinGroupResponse)  # type: ignore[arg-type]
+    response = raw.ask(join_request(group, **changes), Prefer(9), JoinGroupResponse)  # type: ignore[arg-type]
     assert_error(response.error_code, error)
 
 
 def test_joining_with_an_empty_group_id_is_refused(raw: RawClient) -> None:
     coordinate(raw, "x")
-    response = raw.ask(join_request(""), 9, JoinGroupResponse)
+    response = raw.ask(join_request(""), Prefer(9), JoinGroupResponse)
     assert_error(response.error_code, ErrorCode.INVALID_GROUP_ID)
 
 
@@ -178,22 +179,22 @@ def test_a_member_joining_or_leaving_triggers_a_rebalance(
     first = stable_member(raw, group)
     other = connect()
     request = join_request(group)
-    request.member_id = other.ask(request, 9, JoinGroupResponse).member_id
-    waiting = other.send(request, 9)
+    request.member_id = other.ask(request, Prefer(9, oldest=4), JoinGroupResponse).member_id
+    waiting = other.send(request, Prefer(9))
     await_code(raw, group, first, ErrorCode.REBALANCE_IN_PROGRESS)
-    again = raw.ask(join_request(group, first.member_id), 9, JoinGroupResponse)
-    second = other.receive(waiting, 9, JoinGroupResponse)
+    again = raw.ask(join_request(group, first.member_id), Prefer(9), JoinGroupResponse)
+    second = other.receive(waiting, Prefer(9), JoinGroupResponse)
     assert (again.generation_id, second.generation_id) == (2, 2)
     assert again.leader == second.leader == first.member_id
     assert {m.member_id for m in again.members} == {first.member_id, second.member_id}
     assert second.members == []
 
-    follower = other.send(sync_request(group, second), 5)
+    follower = other.send(sync_request(group, second), Prefer(5))
     assignments = {first.member_id: b"one", second.member_id: b"two"}
     assert sync(raw, group, again, assignments).assignment == b"one"
     from kbroker.wire.messages.sync_group import SyncGroupResponse
 
-    assert other.receive(follower, 5, SyncGroupResponse).assignment == b"two"
+    assert other.receive(follower, Prefer(5), SyncGroupResponse).assignment == b"two"
     described = describe_group(raw, group)
     assert (described.group_state, described.protocol_data) == ("Stable", "range")
     assert {m.member_id: m.member_assignment for m in described.members} == assignments
@@ -202,7 +203,7 @@ def test_a_member_joining_or_leaving_triggers_a_rebalance(
     left = leave(other, group, (second.member_id, None))
     assert_none(left.error_code)
     await_code(raw, group, again, ErrorCode.REBALANCE_IN_PROGRESS)
-    third = raw.ask(join_request(group, first.member_id), 9, JoinGroupResponse)
+    third = raw.ask(join_request(group, first.member_id), Prefer(9), JoinGroupResponse)
     assert [m.member_id for m in third.members] == [first.member_id]
 
 
@@ -256,12 +257,12 @@ def test_a_member_without_heartbeats_is_removed_after_its_session_timeout(
 def test_a_static_member_joins_in_one_step_and_its_rejoin_fences_the_old_member_id(
     raw: RawClient, group: str, connect: Callable[[], RawClient]
 ) -> None:
-    first = raw.ask(join_request(group, instance="i"), 9, JoinGroupResponse)
+    first = raw.ask(join_request(group, instance="i"), Prefer(9), JoinGroupResponse)
     assert_none(first.error_code)
     assert first.member_id.startswith("i-")
     sync(raw, group, first, {first.member_id: b"mine"}, instance="i")
 
-    again = connect().ask(join_request(group, instance="i"), 9, JoinGroupResponse)
+    again = connect().ask(join_request(group, instance="i"), Prefer(9), JoinGroupResponse)
     assert_none(again.error_code)
     assert again.generation_id == first.generation_id
     assert again.member_id != first.member_id
@@ -275,7 +276,9 @@ def test_a_static_member_joins_in_one_step_and_its_rejoin_fences_the_old_member_
         heartbeat(raw, group, generation, again.member_id, "other"), ErrorCode.UNKNOWN_MEMBER_ID
     )
     assert_none(heartbeat(raw, group, generation, again.member_id, "i"))
-    rejoin = raw.ask(join_request(group, first.member_id, instance="i"), 9, JoinGroupResponse)
+    rejoin = raw.ask(
+        join_request(group, first.member_id, instance="i"), Prefer(9), JoinGroupResponse
+    )
     assert_error(rejoin.error_code, ErrorCode.FENCED_INSTANCE_ID)
 
 
@@ -309,7 +312,7 @@ def test_a_group_is_described_listed_and_deleted_only_when_empty(
     raw: RawClient, group: str
 ) -> None:
     absent = describe_group(raw, group)
-    version = max(versions(DescribeGroupsRequest, last=6))
+    version = raw.version_of(DescribeGroupsRequest, Prefer(6))
     assert_error(
         absent.error_code, ErrorCode.GROUP_ID_NOT_FOUND if version == 6 else ErrorCode.NONE
     )
@@ -323,29 +326,36 @@ def test_a_group_is_described_listed_and_deleted_only_when_empty(
     assert described.authorized_operations == -(2**31)
     allowed = raw.ask(
         DescribeGroupsRequest(groups=[group], include_authorized_operations=True),
-        version,
+        Prefer(6),
         DescribeGroupsResponse,
     ).groups[0]
     of_configs = (1 << 10) | (1 << 11) if apache.chosen().keys("GROUP") else 0
+    if version < 6:  # the broker may predate the configs of groups
+        of_configs &= allowed.authorized_operations
     assert allowed.authorized_operations == (1 << 3) | (1 << 6) | (1 << 8) | of_configs
 
     def listed(**filters: list[str]) -> list[tuple[str, str, str]]:
-        response = raw.ask(ListGroupsRequest(**filters), 5, ListGroupsResponse)
+        response = raw.ask(ListGroupsRequest(**filters), Prefer(5), ListGroupsResponse)
         return [
             (one.protocol_type, one.group_state, one.group_type)
             for one in response.groups
             if one.group_id == group
         ]
 
-    assert listed() == [("consumer", "Stable", "classic")]
-    assert listed(states_filter=["stable"]) == [("consumer", "Stable", "classic")]
-    assert listed(states_filter=["Empty"]) == []
-    assert listed(types_filter=["Classic"]) == [("consumer", "Stable", "classic")]
-    assert listed(types_filter=["consumer"]) == []
+    has_states, has_types = (serves(raw, ListGroupsRequest, first) for first in (4, 5))
+    stable = [("consumer", "Stable" if has_states else "", "classic" if has_types else "")]
+    assert listed() == stable
+    if has_states:
+        # The filter ignores case since the release that added types.
+        assert listed(states_filter=["stable" if has_types else "Stable"]) == stable
+        assert listed(states_filter=["Empty"]) == []
+    if has_types:
+        assert listed(types_filter=["Classic"]) == stable
+        assert listed(types_filter=["consumer"]) == []
 
     def delete() -> int:
         request = DeleteGroupsRequest(groups_names=[group])
-        return raw.ask(request, 2, DeleteGroupsResponse).results[0].error_code
+        return raw.ask(request, Prefer(2), DeleteGroupsResponse).results[0].error_code
 
     assert_error(delete(), ErrorCode.NON_EMPTY_GROUP)
     leave(raw, group, (joined.member_id, None))
@@ -357,6 +367,7 @@ def test_many_groups_form_at_once(
     broker: Broker, unique: Callable[[str], str], raw: RawClient
 ) -> None:
     """Dynamic and static members of ten groups, three a group, all at the same time."""
+    require(raw, JoinGroupRequest, 5)
     groups = [unique("crowd") for _ in range(10)]
     for group in groups:
         coordinate(raw, group)

@@ -10,6 +10,7 @@ import pytest
 from kbroker.compat import apache
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
+from kbroker.compat.served import Prefer
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.frame import request_header
@@ -70,15 +71,16 @@ def test_an_unsupported_api_versions_version_gets_a_version_0_error_response(
     raw: RawClient,
 ) -> None:
     """The response lists the range of ApiVersions itself, and the connection stays open."""
-    for version in (LATEST + 1, 99, 32767):
+    latest = raw.served[API_VERSIONS][-1]
+    for version in (latest + 1, 99, 32767):
         head = struct.pack(">hhih", API_VERSIONS, version, 77, 6) + b"compat\0"
         frame = raw.exchange(head + encode(NAMED, LATEST))
         assert struct.unpack_from(">i", frame) == (77,)
         response = decode(ApiVersionsResponse, 0, frame, 4)
         assert_error(response.error_code, ErrorCode.UNSUPPORTED_VERSION)
         found = [(one.api_key, one.min_version, one.max_version) for one in response.api_keys]
-        assert found == [(API_VERSIONS, 0, LATEST)]
-    assert_none(raw.ask(NAMED, LATEST, ApiVersionsResponse).error_code)
+        assert found == [(API_VERSIONS, 0, latest)]
+    assert_none(raw.ask(NAMED, Prefer(LATEST), ApiVersionsResponse).error_code)
 
 
 @pytest.mark.parametrize(

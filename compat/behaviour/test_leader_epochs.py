@@ -16,6 +16,7 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_for_leader_epoch import (
     EpochEndOffset,
@@ -34,7 +35,7 @@ pytestmark = [pytest.mark.item(14)]
 
 
 def end_of(
-    raw: RawClient, topic: str, epoch: int, *, current: int = -1, version: int = 4
+    raw: RawClient, topic: str, epoch: int, *, current: int = -1, version: int | Prefer = Prefer(4)
 ) -> tuple[int, int, int]:
     """Send OffsetForLeaderEpoch and return (error code, epoch, end offset)."""
     one = OffsetForLeaderPartition(partition=0, leader_epoch=epoch, current_leader_epoch=current)

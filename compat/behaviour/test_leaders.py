@@ -22,6 +22,7 @@ from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreatableTopic,
@@ -44,7 +45,7 @@ pytestmark = [pytest.mark.item(31)]
 
 @pytest.fixture
 def brokers(raw: RawClient) -> dict[int, MetadataResponseBroker]:
-    found = raw.ask(MetadataRequest(topics=[]), 12, MetadataResponse).brokers
+    found = raw.ask(MetadataRequest(topics=[]), Prefer(12), MetadataResponse).brokers
     if len(found) < 2:
         pytest.skip("needs a cluster of several brokers")
     return {one.node_id: one for one in found}
@@ -57,7 +58,7 @@ def topic(
     """Create a topic with one replica, so that the other brokers do not host it."""
     assert len(brokers) > 1
     one = CreatableTopic(name=unique("led"), num_partitions=1, replication_factor=1)
-    made = raw.ask(CreateTopicsRequest(topics=[one]), 7, CreateTopicsResponse)
+    made = raw.ask(CreateTopicsRequest(topics=[one]), Prefer(7), CreateTopicsResponse)
     assert_none(made.topics[0].error_code)
     return one.name
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.release import served_versions, serves, versions
 from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
@@ -17,6 +17,7 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
 )
 from kbroker.compat.kit.batches import batch
+from kbroker.compat.served import Prefer
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_offsets import ListOffsetsRequest
@@ -31,9 +32,15 @@ pytestmark = [pytest.mark.item(13)]
 MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING = -3, -4, -5, -6
 
 
-def found(raw: RawClient, topic: str, timestamp: int, **options: int) -> tuple[int, int, int, int]:
+def found(
+    raw: RawClient,
+    topic: str,
+    timestamp: int,
+    version: int | Prefer = Prefer(9, oldest=4),
+    **options: int,
+) -> tuple[int, int, int, int]:
     """Send ListOffsets and return (error code, timestamp, offset, leader epoch)."""
-    answer = list_offset(raw, topic, timestamp, **options)
+    answer = list_offset(raw, topic, timestamp, version=version, **options)
     return answer.error_code, answer.timestamp, answer.offset, answer.leader_epoch
 
 
@@ -65,7 +72,8 @@ def test_a_lookup_among_unordered_timestamps_finds_the_first_at_or_after_the_tar
     for asked, at, offset in ((1, 5, 0), (4, 5, 0), (6, 9, 2), (9, 9, 2), (10, 20, 7), (20, 20, 7)):
         assert found(raw, topic, start + asked) == (0, start + at, offset, 0)
     assert found(raw, topic, start + 21) == (0, -1, -1, -1)
-    assert found(raw, topic, MAX_TIMESTAMP) == (0, start + 20, 7, 0)
+    if serves(raw, ListOffsetsRequest, 7):
+        assert found(raw, topic, MAX_TIMESTAMP) == (0, start + 20, 7, 0)
 
 
 def test_earliest_latest_and_the_other_special_timestamps_return_kafkas_offsets(
@@ -75,14 +83,17 @@ def test_earliest_latest_and_the_other_special_timestamps_return_kafkas_offsets(
     make_topic(raw, topic)
     assert found(raw, topic, EARLIEST) == (0, -1, 0, 0)
     assert found(raw, topic, LATEST) == (0, -1, 0, 0)
-    assert found(raw, topic, MAX_TIMESTAMP) == (0, -1, -1, -1)
+    if serves(raw, ListOffsetsRequest, 7):
+        assert found(raw, topic, MAX_TIMESTAMP) == (0, -1, -1, -1)
     produce(raw, topic, batch(b"a", b"b"))
     assert found(raw, topic, EARLIEST) == (0, -1, 0, 0)
     assert found(raw, topic, LATEST) == (0, -1, 2, 0)
     assert found(raw, topic, LATEST, isolation_level=1) == (0, -1, 2, 0)
-    assert found(raw, topic, EARLIEST_LOCAL) == (0, -1, 0, 0)
-    assert found(raw, topic, LATEST_TIERED) == (0, -1, -1, -1)
-    for version in versions(ListOffsetsRequest, first=11):
+    if serves(raw, ListOffsetsRequest, 8):
+        assert found(raw, topic, EARLIEST_LOCAL) == (0, -1, 0, 0)
+    if serves(raw, ListOffsetsRequest, 9):
+        assert found(raw, topic, LATEST_TIERED) == (0, -1, -1, -1)
+    for version in served_versions(raw, ListOffsetsRequest, 11):
         assert found(raw, topic, EARLIEST_PENDING, version=version) == (0, -1, -1, -1)
 
 

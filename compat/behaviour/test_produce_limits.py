@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat import apache
-from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.release import require, serves, versions
 from kbroker.compat.behaviour.topic_requests import (
     LATEST,
     PRODUCE_VERSION,
+    TopicId,
     assert_error,
     assert_none,
     bytes_of,
@@ -66,6 +67,7 @@ def test_a_batch_over_max_message_bytes_is_too_large(
 def test_a_compacted_topic_reports_each_record_without_a_key(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
+    require(raw, ProduceRequest, 8)
     name = unique("compacted")
     make_topic(raw, name, cleanup_policy="compact")
     answer = produce(raw, name, batch(b"a", b"b", key=None))
@@ -170,7 +172,9 @@ def test_a_timestamp_too_far_in_the_future_is_refused(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
     topic = unique("future")
-    if apache.chosen().key("TOPIC", "message.timestamp.after.max.ms").default == str(HOUR_MS):
+    require(raw, ProduceRequest, 8)
+    default = apache.chosen().key("TOPIC", "message.timestamp.after.max.ms").default
+    if default == str(HOUR_MS) and serves(raw, ProduceRequest, 12):  # both came with Kafka 4.0
         make_topic(raw, topic)
     else:
         make_topic(raw, topic, message_timestamp_after_max_ms=str(HOUR_MS))
@@ -262,7 +266,7 @@ def test_every_produce_version_appends_the_batch(
 def test_a_few_trailing_bytes_after_the_batch_are_dropped(raw: RawClient, topic: str) -> None:
     sent = batch(b"v")
     assert_none(produce(raw, topic, sent + b"\0" * 5).error_code)
-    found = fetch(raw, fetch_request(describe(raw, topic).topic_id, 0))
+    found = fetch(raw, fetch_request(TopicId.of(describe(raw, topic)), 0))
     assert bytes_of(found)[16:] == sent[16:]  # the broker sets the offset and the epoch
 
 

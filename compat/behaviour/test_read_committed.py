@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.release import serves, versions
 from kbroker.compat.behaviour.topic_requests import (
     LATEST,
     READ_COMMITTED,
@@ -30,6 +30,7 @@ from kbroker.compat.kit.waiting import comes_to
 from kbroker.storage.record.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
+from kbroker.wire.messages.list_offsets import ListOffsetsRequest
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -122,9 +123,12 @@ def test_list_offsets_respects_the_isolation_level(
         assert_none(answer.error_code)
         return answer.offset
 
-    asked = (LATEST, stamp, stamp + 1, MAX_TIMESTAMP)
-    assert [found(one, READ_UNCOMMITTED) for one in asked] == [2, 0, 1, 1]
-    assert [found(one, READ_COMMITTED) for one in asked] == [1, 0, -1, -1]
+    asked = (LATEST, stamp, stamp + 1)
+    assert [found(one, READ_UNCOMMITTED) for one in asked] == [2, 0, 1]
+    assert [found(one, READ_COMMITTED) for one in asked] == [1, 0, -1]
+    if serves(raw, ListOffsetsRequest, 7):
+        assert found(MAX_TIMESTAMP, READ_UNCOMMITTED) == 1
+        assert found(MAX_TIMESTAMP, READ_COMMITTED) == -1
     producer.commit()
     comes_to(lambda: found(LATEST, READ_COMMITTED), 3)
     assert found(stamp + 1, READ_COMMITTED) == 1

@@ -6,9 +6,10 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
-from confluent_kafka import Producer
 
+from kbroker.compat.behaviour.topic_requests import make_topic
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import Prefer
 from kbroker.storage.record.builder import encode_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
@@ -62,16 +63,14 @@ def produce(broker: Broker, topic: str, second: bytes, codec: Codec) -> str:
     data = TopicProduceData(name=topic, partition_data=[PartitionProduceData(records=batch)])
     with RawClient(broker.host, broker.port) as client:
         request = ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[data])
-        response = client.ask(request, 9, ProduceResponse)
+        response = client.ask(request, Prefer(9), ProduceResponse)
     return ErrorCode(response.responses[0].partition_responses[0].error_code).name
 
 
 @pytest.fixture
-def topic(broker: Broker, unique: Callable[[str], str]) -> str:
+def topic(raw: RawClient, unique: Callable[[str], str]) -> str:
     name = unique("strict")
-    producer = Producer({"bootstrap.servers": broker.bootstrap})
-    producer.produce(name, b"from a stock client", key=b"k", partition=0)
-    assert producer.flush(60) == 0
+    make_topic(raw, name)
     return name
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.behaviour.groups import fetch_offsets
-from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.release import served_versions, serves
 from kbroker.compat.behaviour.topic_requests import (
     READ_COMMITTED,
     assert_error,
@@ -26,13 +26,17 @@ from kbroker.compat.behaviour.transactions import (
 )
 from kbroker.compat.kit.producers import BUMPING_END_VERSION
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
+from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
     DescribeConfigsResponse,
 )
 from kbroker.wire.messages.end_txn import EndTxnRequest
+from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
 from kbroker.wire.messages.list_transactions import (
     ListTransactionsRequest,
     ListTransactionsResponse,
@@ -71,11 +75,11 @@ def transactional_id(raw: RawClient, transactions: int, unique: Callable[[str], 
 
 def max_timeout_ms(raw: RawClient) -> int:
     """Return the broker's maximum transaction timeout."""
-    node_id = raw.ask(MetadataRequest(topics=[]), 12, MetadataResponse).controller_id
+    node_id = raw.ask(MetadataRequest(topics=[]), Prefer(12), MetadataResponse).controller_id
     wanted = DescribeConfigsResource(
         resource_type=BROKER, resource_name=str(node_id), configuration_keys=[MAX_TIMEOUT]
     )
-    answer = raw.ask(DescribeConfigsRequest(resources=[wanted]), 4, DescribeConfigsResponse)
+    answer = raw.ask(DescribeConfigsRequest(resources=[wanted]), Prefer(4), DescribeConfigsResponse)
     (found,) = answer.results[0].configs
     return int(found.value or "")
 
@@ -83,15 +87,17 @@ def max_timeout_ms(raw: RawClient) -> int:
 def assert_fenced(producer: TransactionalProducer, topic: str, group: str) -> None:
     """Assert that each request of a fenced producer gets the error that its version calls for."""
     old, new = ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.PRODUCER_FENCED
-    version = IMPLICIT_PRODUCE_VERSION - (not producer.is_implicit)
-    assert_error(producer.produce(topic, b"late", sequence=1, version=version).error_code, old)
-    for version in range(4):
+    raw, usual = producer.raw, producer.version_for(IMPLICIT_PRODUCE_VERSION)
+    assert_error(producer.produce(topic, b"late", sequence=1, version=usual).error_code, old)
+    for version in served_versions(raw, AddPartitionsToTxnRequest, last=3):
         assert_error(producer.add(topic, 0, version=version), old if version < 2 else new)
-    for version in range(5):
+    for version in served_versions(raw, AddOffsetsToTxnRequest):
         assert_error(producer.add_group(group, version=version), old if version < 2 else new)
-    for version in versions(TxnOffsetCommitRequest, last=5):
+    # Without KIP-890, the group's coordinator knows only the epochs that have written to it.
+    is_verified = serves(raw, TxnOffsetCommitRequest, 4)
+    for version in served_versions(raw, TxnOffsetCommitRequest, last=5) if is_verified else ():
         assert_error(producer.txn_offset_commit(group, topic, 1, version=version), old)
-    for version in range(BUMPING_END_VERSION):
+    for version in served_versions(raw, EndTxnRequest, last=BUMPING_END_VERSION - 1):
         for committed in (True, False):
             code = producer.end(committed=committed, version=version).error_code
             assert_error(code, old if version < 2 else new)
@@ -169,7 +175,7 @@ def test_a_second_producer_aborts_the_first_ones_transaction_and_fences_it(
         (first.id, 0)
     ]
     assert_fenced(first, topic, group)
-    for version in range(3, 6):
+    for version in served_versions(raw, InitProducerIdRequest, 3):
         before = (first.id, first.epoch)
         code = init_producer_id(raw, first.name, producer=before, version=version).error_code
         fenced = ErrorCode.PRODUCER_FENCED if version >= 4 else ErrorCode.INVALID_PRODUCER_EPOCH
@@ -185,7 +191,9 @@ def test_every_end_txn_version_commits_and_aborts(
 ) -> None:
     """From version 5 on, the response carries the producer's next epoch."""
     producer = new_producer()
-    used = range(BUMPING_END_VERSION + producer.is_implicit)
+    used = served_versions(
+        raw, EndTxnRequest, last=BUMPING_END_VERSION - (not producer.is_implicit)
+    )
     for number, version in enumerate(used):
         before = (producer.id, producer.epoch)
         assert producer.send(topic, b"1").base_offset == 2 * number
@@ -239,7 +247,7 @@ def test_a_producer_id_that_does_not_match_the_transactional_id_is_refused(
 ) -> None:
     producer = new_producer()
     producer.id += 1_000_000
-    for version in versions(EndTxnRequest, last=5):
+    for version in served_versions(producer.raw, EndTxnRequest, last=5):
         code = producer.end(committed=False, version=version).error_code
         assert_error(code, ErrorCode.INVALID_PRODUCER_ID_MAPPING)
     assert_error(producer.add(topic, 0), ErrorCode.INVALID_PRODUCER_ID_MAPPING)
@@ -267,8 +275,8 @@ def test_every_add_partitions_to_txn_version_adds_the_partition(
 ) -> None:
     producer = new_producer()
     assert_none(producer.add(topic, 0, version=version))
-    assert producer.produce(topic, b"1", version=11).base_offset == 0
-    assert_none(producer.end(committed=True, version=4).error_code)
+    assert producer.produce(topic, b"1", version=Prefer(11)).base_offset == 0
+    assert_none(producer.end(committed=True, version=Prefer(4)).error_code)
     comes_to(lambda: ends(raw, topic), (2, 2))
 
 

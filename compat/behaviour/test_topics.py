@@ -18,6 +18,7 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_partitions import (
@@ -62,7 +63,10 @@ ALL_TOPIC_OPERATIONS = 0xDF8  # read, write, create, delete, alter, describe, co
 
 
 def create(
-    raw: RawClient, *topics: CreatableTopic, validate_only: bool = False, version: int = 7
+    raw: RawClient,
+    *topics: CreatableTopic,
+    validate_only: bool = False,
+    version: int | Prefer = Prefer(7),
 ) -> dict[str, CreatableTopicResult]:
     request = CreateTopicsRequest(topics=list(topics), validate_only=validate_only)
     response = raw.ask(request, version, CreateTopicsResponse)
@@ -85,7 +89,7 @@ def new_topic(
 
 def delete(raw: RawClient, *topics: DeleteTopicState) -> list[tuple[str | None, bytes, int]]:
     request = DeleteTopicsRequest(topics=list(topics), timeout_ms=10_000)
-    response = raw.ask(request, 6, DeleteTopicsResponse)
+    response = raw.ask(request, Prefer(6), DeleteTopicsResponse)
     return [(one.name, one.topic_id, one.error_code) for one in response.responses]
 
 
@@ -165,7 +169,7 @@ def test_a_manual_replica_assignment_is_accepted_only_if_it_is_valid(
 ) -> None:
     name = unique("assigned")
     make_topic(raw, unique("any"))
-    node = raw.ask(MetadataRequest(topics=[]), 12, MetadataResponse).brokers[0].node_id
+    node = raw.ask(MetadataRequest(topics=[]), Prefer(12), MetadataResponse).brokers[0].node_id
 
     def assign(*parts: tuple[int, list[int]], partitions: int = -1) -> int:
         topic = new_topic(name, partitions, -1)
@@ -211,7 +215,7 @@ def test_create_partitions_grows_a_topic_and_refuses_invalid_requests(
             else [CreatePartitionsAssignment(broker_ids=ids) for ids in assignments],
         )
         request = CreatePartitionsRequest(topics=[wanted], timeout_ms=10_000, **options)
-        (answer,) = raw.ask(request, 3, CreatePartitionsResponse).results
+        (answer,) = raw.ask(request, Prefer(3), CreatePartitionsResponse).results
         assert answer.name == topic
         return answer.error_code
 
@@ -283,7 +287,7 @@ def test_metadata_auto_creates_a_requested_topic_with_a_valid_name(
 ) -> None:
     name = unique("auto")
     request = request_for.metadata(name)
-    first = raw.ask(request, 12, MetadataResponse).topics[0]
+    first = raw.ask(request, Prefer(12), MetadataResponse).topics[0]
     # Apache Kafka creates the topic in the background. Being ready at once is allowed too.
     allowed = {
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -293,7 +297,7 @@ def test_metadata_auto_creates_a_requested_topic_with_a_valid_name(
     assert first.error_code in allowed
     comes_to(lambda: describe(raw, name).error_code, ErrorCode.NONE)
     bad = request_for.metadata("no/slash")
-    answer = raw.ask(bad, 12, MetadataResponse).topics[0]
+    answer = raw.ask(bad, Prefer(12), MetadataResponse).topics[0]
     assert_error(answer.error_code, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
 
@@ -342,7 +346,7 @@ def test_metadata_finds_a_topic_by_id_and_reports_an_unknown_id(
         include_topic_authorized_operations=True,
     )
     known, unknown = sorted(
-        raw.ask(request, 12, MetadataResponse).topics, key=lambda topic: topic.error_code
+        raw.ask(request, Prefer(12), MetadataResponse).topics, key=lambda topic: topic.error_code
     )
     assert (known.name, known.error_code) == (name, 0)
     assert known.topic_authorized_operations == ALL_TOPIC_OPERATIONS

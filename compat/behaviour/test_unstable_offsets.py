@@ -10,6 +10,7 @@ from kbroker.compat.behaviour.groups import commit
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, make_topic
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
@@ -44,11 +45,11 @@ def positions(
     topic: tuple[str, bytes],
     *,
     stable: bool = True,
-    version: int = 9,
+    version: int | Prefer = Prefer(9),
 ) -> list[tuple[int, int]]:
     """Return (error code, committed offset) for both partitions."""
     name, topic_id = topic
-    if version < 8:
+    if isinstance(version, int) and version < 8:
         old = OffsetFetchRequestTopic(name=name, partition_indexes=[0, 1])
         request = OffsetFetchRequest(group_id=group, topics=[old], require_stable=stable)
         answer = raw.ask(request, version, OffsetFetchResponse)
@@ -151,7 +152,7 @@ def test_every_txn_offset_commit_version_commits_the_offset(
 ) -> None:
     producer = new_producer()
     if version < 5 or not producer.is_implicit:
-        assert_none(producer.add_group(group, version=min(version, 4)))
+        assert_none(producer.add_group(group, version=Prefer(min(version, 4))))
     assert_none(producer.txn_offset_commit(group, topic[0], 9, version=version))
     assert positions(raw, group, topic) == [UNSTABLE, (0, -1)]
     producer.commit()

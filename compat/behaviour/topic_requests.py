@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts
 from kbroker.compat.placing import placed
+from kbroker.compat.served import Prefer, require_configs
 from kbroker.storage.record.batch import HEADER, BatchHeader, Record, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
@@ -40,11 +41,27 @@ if TYPE_CHECKING:
     from kbroker.compat.raw import RawClient
 
 # The newest versions that every release serves.
-PRODUCE_VERSION = 11
-LIST_OFFSETS_VERSION = 9
-FETCH_VERSION = 17
+PRODUCE_VERSION = Prefer(11)
+LIST_OFFSETS_VERSION = Prefer(9)
+FETCH_VERSION = Prefer(17)
 EARLIEST, LATEST = -2, -1
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
+
+
+class TopicId(bytes):
+    """A topic's id, with its name for a broker whose Fetch takes no ids."""
+
+    name: str
+
+    @classmethod
+    def of(cls, topic: MetadataResponseTopic) -> TopicId:
+        made = cls(topic.topic_id)
+        made.name = topic.name or ""
+        return made
+
+
+def name_of(topic_id: bytes) -> str:
+    return topic_id.name if isinstance(topic_id, TopicId) else ""
 
 
 def now_ms() -> int:
@@ -60,10 +77,12 @@ def make_topic(raw: RawClient, name: str, partitions: int = 1, **config: str) ->
     topic = CreatableTopic(
         name=name, num_partitions=partitions, replication_factor=1, configs=configs
     )
-    response = raw.ask(CreateTopicsRequest(topics=[placed(topic)]), 7, CreateTopicsResponse)
-    assert_none(response.topics[0].error_code)
-    await_leaders(raw, name, partitions, response.topics[0].topic_id)
-    return response.topics[0].topic_id
+    response = raw.ask(CreateTopicsRequest(topics=[placed(topic)]), Prefer(7), CreateTopicsResponse)
+    made = response.topics[0]
+    require_configs(config, made.error_code)
+    assert_none(made.error_code)
+    await_leaders(raw, name, partitions, made.topic_id if any(made.topic_id) else None)
+    return TopicId.of(describe(raw, name))
 
 
 def await_leaders(
@@ -76,7 +95,7 @@ def await_leaders(
     """
     for attempt in attempts(f"{name} has no leaders"):
         attempt.result = found = describe(raw, name)
-        is_it = topic_id in (None, found.topic_id)
+        is_it = topic_id in (None, found.topic_id) or not any(found.topic_id)
         if is_it and not found.error_code and len(found.partitions) == partitions:
             answers = [list_offset(raw, name, LATEST, partition=p) for p in range(partitions)]
             if not any(answer.error_code for answer in answers):
@@ -86,7 +105,7 @@ def await_leaders(
 def describe(raw: RawClient, name: str) -> MetadataResponseTopic:
     """Return a topic's metadata without creating the topic."""
     request = request_for.metadata(name, allow_auto_topic_creation=False)
-    return raw.ask(request, 12, MetadataResponse).topics[0]
+    return raw.ask(request, Prefer(12), MetadataResponse).topics[0]
 
 
 def produce(
@@ -97,7 +116,7 @@ def produce(
     partition: int = 0,
     acks: int = -1,
     transactional_id: str | None = None,
-    version: int = PRODUCE_VERSION,
+    version: int | Prefer = PRODUCE_VERSION,
 ) -> PartitionProduceResponse:
     """Produce to one partition and return its response."""
     request = request_for.produce(
@@ -122,7 +141,7 @@ def fetch_request(
 ) -> FetchRequest:
     """Build a Fetch request for one partition. `session` is (id, epoch)."""
     return request_for.fetch(
-        "",
+        name_of(topic_id),
         offset,
         partition=partition,
         topic_id=topic_id,
@@ -178,7 +197,7 @@ def list_offset(
     topic: str,
     timestamp: int,
     *,
-    version: int = LIST_OFFSETS_VERSION,
+    version: int | Prefer = LIST_OFFSETS_VERSION,
     leader_epoch: int = -1,
     isolation_level: int = READ_UNCOMMITTED,
     partition: int = 0,

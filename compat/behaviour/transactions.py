@@ -4,8 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, TypeVar
 
-from kbroker.compat.kit.producers import BUMPING_END_VERSION, TIMEOUT_MS, TransactionalState
+from kbroker.compat.kit.producers import (
+    BROKERS_ADD_VERSION,
+    BUMPING_END_VERSION,
+    TIMEOUT_MS,
+    TransactionalState,
+)
 from kbroker.compat.kit.waiting import read_until
+from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import (
     AddOffsetsToTxnResponse,
@@ -64,7 +70,7 @@ def coordinate_transactions(raw: RawClient, transactional_id: str) -> None:
     """Wait until the transactional id has a coordinator."""
     request = TransactionalState(transactional_id).find_request()
     found = retried(
-        lambda: raw.ask(request, 4, FindCoordinatorResponse).coordinators[0],
+        lambda: raw.ask(request, Prefer(4), FindCoordinatorResponse).coordinators[0],
         lambda one: one.error_code,
     )
     assert_none(found.error_code)
@@ -76,7 +82,7 @@ def init_producer_id(
     *,
     timeout_ms: int = TIMEOUT_MS,
     producer: tuple[int, int] = (-1, -1),
-    version: int = 4,
+    version: int | Prefer = Prefer(4),
 ) -> InitProducerIdResponse:
     """Send InitProducerId with retries. `producer` is the current (id, epoch)."""
     request = TransactionalState(transactional_id).init_request(timeout_ms, producer)
@@ -124,6 +130,10 @@ class TransactionalProducer(TransactionalState):
         coordinate_transactions(raw, transactional_id)
         self.init()
 
+    def version_for(self, first_implicit: int) -> int | Prefer:
+        """Return the version of a request, given its first one for transaction.version 2."""
+        return first_implicit if self.is_implicit else Prefer(first_implicit - 1)
+
     def init(self) -> None:
         """Send InitProducerId, which aborts any open transaction."""
         answer = init_producer_id(self.raw, self.name, timeout_ms=self.timeout_ms)
@@ -137,7 +147,7 @@ class TransactionalProducer(TransactionalState):
         if not self.is_implicit and (topic, partition) not in self._added:
             assert_none(self.add(topic, partition))
         sequence = self._sequences.get((topic, partition), 0)
-        version = IMPLICIT_PRODUCE_VERSION - (not self.is_implicit)
+        version = self.version_for(IMPLICIT_PRODUCE_VERSION)
         answer = self.produce(
             topic, *values, partition=partition, sequence=sequence, version=version
         )
@@ -146,7 +156,12 @@ class TransactionalProducer(TransactionalState):
         return answer
 
     def produce(
-        self, topic: str, *values: bytes, partition: int = 0, sequence: int = 0, version: int
+        self,
+        topic: str,
+        *values: bytes,
+        partition: int = 0,
+        sequence: int = 0,
+        version: int | Prefer,
     ) -> PartitionProduceResponse:
         """Produce a batch without adding the partition first."""
         self.is_open = True
@@ -163,10 +178,10 @@ class TransactionalProducer(TransactionalState):
             lambda one: one.error_code,
         )
 
-    def add(self, topic: str, *partitions: int, version: int = 3) -> int:
+    def add(self, topic: str, *partitions: int, version: int | Prefer = Prefer(3)) -> int:
         """Send AddPartitionsToTxn as clients do, and return the first partition's error code."""
         self.is_open = True
-        request = self.add_request(version, {topic: partitions})
+        request = self.add_request(BROKERS_ADD_VERSION - 1, {topic: partitions})
         answer = retried(
             lambda: (
                 self.raw.ask(request, version, AddPartitionsToTxnResponse)
@@ -179,7 +194,7 @@ class TransactionalProducer(TransactionalState):
             self._added |= {(topic, partition) for partition in partitions}
         return answer.partition_error_code
 
-    def add_group(self, group: str, version: int = 3) -> int:
+    def add_group(self, group: str, version: int | Prefer = Prefer(3)) -> int:
         """Send AddOffsetsToTxn and return its error code."""
         self.is_open = True
         request = self.add_group_request(group)
@@ -199,7 +214,7 @@ class TransactionalProducer(TransactionalState):
             offset,
             metadata=metadata,
             partition=partition,
-            version=IMPLICIT_COMMIT_VERSION - (not self.is_implicit),
+            version=self.version_for(IMPLICIT_COMMIT_VERSION),
         )
 
     def txn_offset_commit(
@@ -210,7 +225,7 @@ class TransactionalProducer(TransactionalState):
         *,
         metadata: str = "",
         partition: int = 0,
-        version: int,
+        version: int | Prefer,
     ) -> int:
         """Send only TxnOffsetCommit, and return the partition's error code."""
         self.is_open = True
@@ -231,10 +246,10 @@ class TransactionalProducer(TransactionalState):
     def abort(self) -> None:
         assert_none(self.end(committed=False).error_code)
 
-    def end(self, *, committed: bool, version: int | None = None) -> EndTxnResponse:
+    def end(self, *, committed: bool, version: int | Prefer | None = None) -> EndTxnResponse:
         """Send EndTxn, and adopt the producer id and epoch of the response."""
         if version is None:
-            version = BUMPING_END_VERSION - (not self.is_implicit)
+            version = self.version_for(BUMPING_END_VERSION)
         request = self.end_request(committed=committed)
         answer = retried(
             lambda: self.raw.ask(request, version, EndTxnResponse), lambda one: one.error_code
@@ -242,7 +257,7 @@ class TransactionalProducer(TransactionalState):
         if not answer.error_code:
             self.is_open = False
             self._added.clear()
-            if version >= BUMPING_END_VERSION:
+            if self.raw.version_of(EndTxnResponse, version) >= BUMPING_END_VERSION:
                 self.adopt(answer)
         return answer
 

@@ -132,8 +132,8 @@ def _history() -> Iterator[Exchange]:
 
 
 def _is_of_a_test(path: Path) -> bool:
-    """Return whether a file is a test or its helper. The command's time limit is neither."""
-    return path.is_relative_to(SUITE) and path.parent != COMMAND
+    """Return whether a file is a test or its helper. Hooks and the time limit are neither."""
+    return path.is_relative_to(SUITE) and path.parent != COMMAND and path.name != "plugin.py"
 
 
 def mismatches(expected: object, actual: object) -> tuple[str, ...]:

@@ -17,7 +17,7 @@ from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 
 from .assumptions import DISPOSABLE, Doubts
 from .plan import DONE, STARTED
-from .scenario_checks import planned_checks, scenario_checks
+from .scenario_checks import INDEPENDENT, planned_checks, scenario_checks
 from .slowness import outlasting_sessions
 
 if TYPE_CHECKING:
@@ -76,6 +76,8 @@ class Replays:
             reason = f"{DISPOSABLE}: it changes the cluster"
         if reason or not scenario.is_runnable(versions):
             return scenario_checks(scenario, self._recording, target.served, None, reason=reason)
+        if not INDEPENDENT.match(scenario.name):  # those build frames for the shared versions
+            versions = askable(self._recording.served, self._recording.served)
         began = time.monotonic()
         (observed,) = run_all([scenario], {"r": target.side}, versions, plan.seed, at_once=1)
         seconds = time.monotonic() - began

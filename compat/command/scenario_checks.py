@@ -8,10 +8,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import ABSENT, FRAMES, NOTE
-from kbroker.compat.differential.peer import Entry, NoAnswer, NotServed
-from kbroker.compat.differential.run import numbered, paired
+from kbroker.compat.differential.peer import NOT_SENT, Entry, NoAnswer, names_version
+from kbroker.compat.differential.run import KEYS, numbered, paired
 from kbroker.compat.reports.areas import area_of_api
 from kbroker.compat.reports.results import Check, Difference, Field, Outcome
+from kbroker.compat.served import NotServed
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import UnsupportedFieldError
 
@@ -29,8 +30,12 @@ if TYPE_CHECKING:
 
 # Scenarios that go through all APIs, and in which one API does not build on another.
 INDEPENDENT = re.compile(r"(boundaries|twice|frames)\.")
-READS = re.compile(r"Fetch|List|Metadata|OffsetF|Find|ApiVersions|Read|Sasl|.*Describe")
-KEYS = {api.name: key for key, api in API_TABLE.items()}
+READS = re.compile(r"Fetch|List|Metadata|OffsetF|Find|ApiVersions|Read|Sasl|.*Describe|note")
+# Errors in place of which other versions of an API have another error, or none.
+DEPEND_ON_THE_VERSION = re.compile(
+    r"_TOPIC_ID|GROUP_ID_NOT_FOUND|MEMBER_ID_REQUIRED|PRODUCER_FENCED|TRANSACTION_ABORTABLE"
+    r"|UNSUPPORTED_(VERSION|COMPRESSION_TYPE)"
+)
 
 
 def planned_checks(name: str, recorded: Observations) -> list[Check]:
@@ -70,10 +75,17 @@ def scenario_checks(
     is_other_node = observed is not None and observed.names.node_id != recorded.names.node_id
     # Why an earlier write took effect only on Kafka, through no fault of the broker.
     detours: dict[str, str] = {}
+    replaced: dict[str, str] = {}  # remarks, by check
     for key, entry in theirs.items():
         check, difference = checks[_id(scenario.name, entry)], differences.get(key)
         scope = entry.api if INDEPENDENT.match(scenario.name) else ""
         exemption = offer.lacks(entry.api, entry.version)
+        step = ours.get(key)
+        if step and step.sent_as is not None and _stands_in(step, difference):
+            exemption = ""
+            replaced[check.id] = f"sent as v{step.sent_as}, since v{step.version} is not advertised"
+        if step and step.api == NOTE and step.answer == NOT_SENT:
+            exemption = "a version that it needs is not advertised"
         if exemption:
             check.outcome, check.reason = Outcome.NOT_SUPPORTED, exemption
         elif key not in compared:
@@ -90,15 +102,16 @@ def scenario_checks(
             check.differences.append(difference)
             continue
         check.not_compared.append(entry.step)
-        if exemption and not READS.match(entry.api):
+        is_alike = key in compared and not (difference and _has_other_effect(difference))
+        if exemption and not is_alike and not READS.match(entry.api):
             detours.setdefault(scope, exemption)
     for check in checks.values():
         if any(not difference.is_preparation for difference in check.differences):
-            check.outcome, check.reason = Outcome.DIFFERENT, ""
+            check.outcome, check.reason = Outcome.DIFFERENT, replaced.get(check.id, "")
         elif not check.reason and len(check.not_compared) == check.steps:
             check.reason = "needs --disposable"
         elif not check.reason:
-            check.outcome = Outcome.EQUAL
+            check.outcome, check.reason = Outcome.EQUAL, replaced.get(check.id, "")
     return list(checks.values())
 
 
@@ -145,13 +158,13 @@ def _why_not_reached(
         return verdict("" if reason else older, reason or "the scenario took another course")
     kind, _, text = observed.end.partition(": ")
     if kind == NotServed.__name__:
-        return verdict(_unadvertised(text.partition(" ")[0]), "")
+        return verdict(text.rpartition(" (")[0], "")
     if kind == UnsupportedFieldError.__name__:
         return verdict(f"needs a newer version of {text.partition('Request')[0]}", "")
     last = observed.latest or Entry("", "", 0, None, None)
     # A scenario is written for Kafka's newest versions, and may not understand older responses.
     misread = "" if kind == NoAnswer.__name__ else offer.lacks_newest(last.api)
-    if lack := offer.lacks(last.api, last.version) or misread:
+    if lack := offer.lacks(last.api, last.sent_version) or misread:
         return verdict(lack, "")
     earlier = differences[-1] if differences else None
     stopped = f"{scenario.name} stopped after a difference in {earlier.api}" if earlier else ""
@@ -161,7 +174,7 @@ def _why_not_reached(
     failed = Difference(
         step="",
         api=last.api,
-        version=last.version,
+        version=last.sent_version,
         request=last.request,
         actual=last.answer,
         failure=observed.end,
@@ -170,6 +183,19 @@ def _why_not_reached(
         after=_named(earlier) if earlier else "",
     )
     return verdict("", stopped or f"a preparation failed at {last.api or 'its start'}", failed)
+
+
+def _stands_in(step: Entry, difference: Difference | None) -> bool:
+    """Return whether a step that went out in another version can be judged by the recorded one."""
+    if names_version(step.step, step.version):
+        return False
+    values = [(one.expected, one.actual) for one in difference.fields] if difference else []
+    return not DEPEND_ON_THE_VERSION.search(str(values))
+
+
+def _has_other_effect(difference: Difference) -> bool:
+    """Return whether a write may have left another state than on Kafka."""
+    return any(not one.path or _parts_the_states(one) for one in difference.fields)
 
 
 def _fails(difference: Difference) -> bool:
@@ -193,7 +219,7 @@ def _differences(
         difference = Difference(
             step=entry.step,
             api=entry.api,
-            version=entry.version,
+            version=entry.sent_version,
             request=entry.request,
             expected=expected,
             actual=actual,

@@ -235,7 +235,8 @@ class Member:
 
     def start_join(self, step: str = "joins") -> Pending:
         """Send a join; a new member's first is answered at once with its id (KIP-394)."""
-        if not self.id and not self.instance and self.version >= 4:
+        is_new = not self.id and not self.instance
+        if is_new and self.peer.version_of(JoinGroupRequest, self.version) >= 4:
             answer = self._send_join(f"{step}, first").answer(JoinGroupResponse)
             if answer.error_code == ErrorCode.MEMBER_ID_REQUIRED:
                 self.id = answer.member_id

@@ -6,15 +6,17 @@ connection and silence are outcomes too.
 
 from __future__ import annotations
 
+import re
 import time
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from kbroker.compat.compare import ANSWERED, CLOSED, FRAMES, GARBLED, NOTE, SILENT
 from kbroker.compat.guard import Unsafe
 from kbroker.compat.kit.frames import request_frame
 from kbroker.compat.raw import ConnectionClosed, RawClient
+from kbroker.compat.served import NotServed, Prefer, fitted, nearest, restored
 from kbroker.compat.tree import tree_of
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codec import decode, encode
@@ -39,6 +41,7 @@ SHOWN_BYTES_MAX = 1 << 12  # of a frame
 CLIENT_ID = "differential"
 PREPARATION = "preparation"  # the step of a request that is not recorded
 WITHHELD = "withheld"  # the outcome of a request that the guard did not let out
+NOT_SENT = "not sent"  # the outcome of a request that no version of the broker can carry
 # With its size: key 18, version 0, correlation id 1, no client id.
 API_VERSIONS_V0 = b"\0\0\0\x0a\0\x12\0\0\0\0\0\1\xff\xff"
 
@@ -47,16 +50,15 @@ class NoAnswer(Exception):
     """The broker closed the connection or stayed silent where the scenario needs a response."""
 
 
-class NotServed(Exception):
-    """The scenario needs an API of which the brokers share no suitable version."""
-
-
 @dataclass(frozen=True)
 class Entry:
     """A step and its outcome. `answer` is a response's fields, or CLOSED, SILENT or GARBLED.
 
     `request` has the fields as they were sent, or the bytes of a frame as hex. Silence proves
     nothing unless it is `silence_expected`, since two slow brokers look the same.
+
+    If the broker lacks `version`, `sent_as` is the one that replaced it. `answer` then has the form
+    of `version`.
     """
 
     step: str
@@ -65,6 +67,11 @@ class Entry:
     request: Tree
     answer: Tree
     silence_expected: bool = False
+    sent_as: int | None = None
+
+    @property
+    def sent_version(self) -> int:
+        return self.version if self.sent_as is None else self.sent_as
 
     @property
     def unheard(self) -> bool:
@@ -86,13 +93,16 @@ class Pending:
     request: Tree  # taken when it was sent: a scenario may change it after that
     correlation_id: int
     silence_expected: bool = False
-    refusal: Unsafe | None = None
+    refusal: Unsafe | NotServed | None = None
+    written: Message | None = None  # the request for `version`
+    sent_as: int | None = None
     is_brief: bool = False  # the wait is short, since one broker is known to stay silent
 
     def answer(self, response: type[R]) -> R:
         """Wait for the response. Raises NoAnswer if there is none."""
         found = self.peer.receive(self)
-        if self.refusal is not None and self.step != PREPARATION and "error_code" in dir(response):
+        is_withheld = isinstance(self.refusal, Unsafe) and self.step != PREPARATION
+        if is_withheld and "error_code" in dir(response):
             # Most such requests are meant to fail, so go on.
             return response(error_code=-1)  # type: ignore[call-arg]
         if not isinstance(found, response):
@@ -110,6 +120,9 @@ class Peer:
 
     `versions` are those that both brokers serve, by API key. `prefix` starts the name of everything
     that the scenario creates. `now_ms` is the same for both brokers.
+
+    With `served`, which has this broker's versions, `versions` may be all those of a recording. The
+    scenario then takes the recorded course, and each request goes out in a served version.
     """
 
     host: str
@@ -117,6 +130,7 @@ class Peer:
     versions: Mapping[int, range]
     prefix: str
     now_ms: int
+    served: Mapping[int, range] | None = field(default=None, kw_only=True)
     transcript: list[Entry] = field(default_factory=list)
     topic_ids: dict[str, str] = field(default_factory=dict)  # hex id: name, of topics it made
     latest: Entry | None = None  # the last exchange, even if it was a preparation
@@ -141,8 +155,13 @@ class Peer:
         """Return the newest version below `below` that both brokers serve. Raises NotServed."""
         versions = self.shared(request, last=below - 1)
         if not versions:
-            raise NotServed(API_TABLE[request.API_KEY or 0].name)
+            raise NotServed(f"{API_TABLE[request.API_KEY or 0].name} is not advertised")
         return max(versions)
+
+    def version_of(self, request: type[Message], version: int) -> int:
+        """Return the version in which a request for `version` goes out."""
+        found = nearest(self.served or self.versions, request.API_KEY or 0, Prefer(version))
+        return version if found is None else found
 
     def ask(
         self,
@@ -196,12 +215,25 @@ class Peer:
         self, step: str, request: Message, version: int, response: type[R], items: str, name: str
     ) -> None:
         """Send a listing request, and record only the `items` that this scenario created."""
-        answer = tree_of(self.quietly(request, version, response), version)
-        found = answer[items]
-        assert isinstance(found, list)
-        answer[items] = [one for one in found if str(one[name]).startswith(self.prefix)]
-        api = API_TABLE[request.API_KEY or 0].name
-        self._keep(step, api, version, tree_of(request, version), answer)
+        if isinstance(self.probe(step, request, version, connection="quiet"), response):
+            answer: Any = self.transcript[-1].answer
+            answer[items] = [one for one in answer[items] if str(one[name]).startswith(self.prefix)]
+
+    def note_from(
+        self,
+        step: str,
+        request: Message,
+        version: int,
+        response: type[R],
+        derive: Callable[[R], Tree],
+    ) -> None:
+        """Record a value derived from a response, or else why there is none, and go on."""
+        try:
+            found = self.quietly(request, version, response)
+        except (NoAnswer, NotServed):
+            self.note(step, self.latest.answer if self.latest else None)
+        else:
+            self.note(step, derive(found))
 
     def until(
         self,
@@ -229,21 +261,26 @@ class Peer:
     ) -> Pending:
         """Send a request without waiting. Responses on one connection come in order."""
         self._correlation_id += 1
-        self._last_sent[connection] = self._correlation_id
-        refusal = None
+        key = request.API_KEY or 0
+        pending = Pending(
+            self, connection, step, key, version, None, self._correlation_id, written=request
+        )
+        # A step may send a version that no broker serves, to see what happens.
+        is_replaceable = self.served is not None and version in self.versions.get(key, ())
         try:
+            if is_replaceable or (step == PREPARATION and key in self.versions):
+                request, version = fitted(request, Prefer(version), self.served or self.versions)
+                pending.sent_as = None if version == pending.version else version
+            self._last_sent[connection] = self._correlation_id
             # If the connection is closed already, the following read reports that.
             with suppress(ConnectionClosed):
                 self._client(connection).send_frame(
                     request_frame(request, version, self._correlation_id, client_id)
                 )
-        except Unsafe as error:
-            refusal = error
-        sent = tree_of(request, version)
-        key = request.API_KEY or 0
-        return Pending(
-            self, connection, step, key, version, sent, self._correlation_id, refusal=refusal
-        )
+        except (Unsafe, NotServed) as error:
+            pending.refusal = error
+        pending.request = tree_of(request, version)
+        return pending
 
     def unanswered(self, request: Message, version: int, *, connection: str = "main") -> None:
         """Send a request that gets no response."""
@@ -255,7 +292,8 @@ class Peer:
         answer: Tree
         message: Message | None = None
         if pending.refusal is not None:
-            self._keep(pending.step, api.name, pending.version, pending.request, WITHHELD)
+            answer = WITHHELD if isinstance(pending.refusal, Unsafe) else NOT_SENT
+            self._keep(pending.step, api.name, pending.version, pending.request, answer)
             return None
         last_lost, outcome = self._lost.get(pending.connection, (0, None))
         if pending.correlation_id <= last_lost:
@@ -267,16 +305,19 @@ class Peer:
                 outcome,
                 silence_expected=pending.silence_expected,
                 is_brief=True,
+                sent_as=pending.sent_as,
             )
             return None
         last_sent, is_in_step = self._last_sent.get(pending.connection, 0), False
+        version = pending.version if pending.sent_as is None else pending.sent_as
         try:
             frame = self._client(pending.connection).read_frame()
-            correlation_id, position = parse_response_header(api.key, pending.version, frame)
+            correlation_id, position = parse_response_header(api.key, version, frame)
             if correlation_id != pending.correlation_id:
                 raise ProtocolError(f"an answer to {correlation_id}")
             is_in_step = True
-            message = RawClient.screened(decode(api.response, pending.version, frame, position))
+            message = RawClient.screened(decode(api.response, version, frame, position))
+            message = restored(pending.written, Prefer(pending.version), version, message)
             answer = tree_of(message, pending.version)
         except ConnectionClosed:
             answer = CLOSED
@@ -296,6 +337,7 @@ class Peer:
             answer,
             silence_expected=pending.silence_expected,
             is_brief=pending.is_brief,
+            sent_as=pending.sent_as,
         )
         return message
 
@@ -346,7 +388,9 @@ class Peer:
 
     def note(self, step: str, answer: Tree) -> None:
         """Record a value that was derived from responses."""
-        self._keep(step, NOTE, 0, None, answer)
+        source = self.latest
+        is_replaced = source and source.sent_as is not None and names_version(step, source.version)
+        self._keep(step, NOTE, 0, None, NOT_SENT if is_replaced else answer)
 
     def drop(self, connection: str) -> None:
         """Close a connection; the next use of the name makes a new one."""
@@ -373,15 +417,21 @@ class Peer:
         *,
         silence_expected: bool = False,
         is_brief: bool = False,
+        sent_as: int | None = None,
     ) -> None:
         step = step.replace(self.prefix, "@")
-        self.latest = Entry(step, api, version, request, answer, silence_expected)
+        self.latest = Entry(step, api, version, request, answer, silence_expected, sent_as)
         self.transcript.append(self.latest)
         if step != PREPARATION or self.history[-1:] != [self.latest]:  # polls repeat themselves
             self.history.append(self.latest)
         self._silences += answer == SILENT and not (silence_expected or is_brief)
         if RawClient.terms is not None and self._silences > SILENCES_MAX:
             raise NoAnswer(f"the broker left {self._silences} requests unanswered")
+
+
+def names_version(step: str, version: int) -> bool:
+    """Return whether a step's name has this version, which is then under test."""
+    return bool(re.search(rf"\bv{version}\b", step))
 
 
 def _fits(request: Message, version: int) -> bool:

@@ -5,10 +5,11 @@ from __future__ import annotations
 import secrets
 import time
 from collections import Counter
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import UNHEARD, Difference, unequal
+from kbroker.compat.served import missing_fields
 from kbroker.system.tuning import without_collection
 from kbroker.wire.api_keys import API_TABLE
 
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
     from .scenarios import Scenario
 
 AT_ONCE = 4
+KEYS = {api.name: key for key, api in API_TABLE.items()}
 
 
 @dataclass(frozen=True)
@@ -234,9 +236,23 @@ def paired(
     """Return both normalised responses of each step that both sides took, by its `numbered` key."""
     lefts, rights = numbered(left.transcript), numbered(right.transcript)
     common = [key for key in rights if key in lefts]
-    firsts = normalised([lefts[key] for key in common], left.names)
-    seconds = normalised([rights[key] for key in common], right.names)
+    firsts = normalised([_as_sent(lefts[key], rights[key]) for key in common], left.names)
+    seconds = normalised([_as_sent(rights[key], rights[key]) for key in common], right.names)
     return dict(zip(common, zip(firsts, seconds, strict=True), strict=True))
+
+
+def _as_sent(entry: Entry, sent: Entry) -> Entry:
+    """Return a step without the response fields that the version of `sent` lacks."""
+    if sent.sent_as is None:
+        return entry
+    missing = missing_fields(KEYS[sent.api], sent.version, sent.sent_as)
+
+    def kept(tree: Tree) -> Tree:
+        if isinstance(tree, dict):
+            return {name: kept(one) for name, one in tree.items() if name not in missing}
+        return [kept(one) for one in tree] if isinstance(tree, list) else tree
+
+    return replace(entry, answer=kept(entry.answer))
 
 
 def numbered(transcript: Sequence[Entry]) -> dict[tuple[str, str, int, int], Entry]:

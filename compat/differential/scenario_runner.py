@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import Prefer
 from kbroker.system.tuning import without_collection
 from kbroker.wire.api_keys import API_TABLE, ApiKey
-from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
@@ -42,11 +42,8 @@ class Side:
     def of(cls, host: str, port: int) -> Side:
         """Query a broker's versions and metadata. Raises OSError if it cannot be reached."""
         with RawClient(host, port) as client:
-            versions = client.ask(ApiVersionsRequest(), 0, ApiVersionsResponse)
-            metadata = client.ask(MetadataRequest(topics=[]), 1, MetadataResponse)
-        served = {
-            api.api_key: range(api.min_version, api.max_version + 1) for api in versions.api_keys
-        }
+            served = client.served
+            metadata = client.ask(MetadataRequest(topics=[]), Prefer(1), MetadataResponse)
         ids = {broker.port: broker.node_id for broker in metadata.brokers}
         node_id = ids.pop(port, metadata.controller_id)
         return cls(host, port, node_id, served, ids)
@@ -135,7 +132,14 @@ def _run_scenario(
     now_ms = time.time_ns() // 1_000_000
     title = scenario.name.replace("_", "-").replace(".", "-")
     peers = {
-        letter: Peer(side.host, side.port, versions, f"diff-{seed}{letter}-{title}", now_ms)
+        letter: Peer(
+            side.host,
+            side.port,
+            versions,
+            f"diff-{seed}{letter}-{title}",
+            now_ms,
+            served=side.served,
+        )
         for letter, side in sides.items()
     }
     ends = dict.fromkeys(peers, "")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from kbroker.compat.kit import batches, request_for
 from kbroker.compat.kit.producers import ProducerState
 from kbroker.compat.placing import placed
+from kbroker.compat.served import require_configs
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_topics import (
@@ -74,6 +75,7 @@ def create_topic(peer: Peer, topic: CreatableTopic, config: Mapping[str, str]) -
     ]
     request = CreateTopicsRequest(topics=[placed(topic)], timeout_ms=30_000)
     made = peer.quietly(request, peer.last(CreateTopicsRequest), CreateTopicsResponse).topics[0]
+    require_configs(config, made.error_code)
     assert made.error_code == 0, made
 
 
@@ -157,12 +159,8 @@ def produce_request(
     parts = [
         PartitionProduceData(index=partition + i, records=one) for i, one in enumerate(records)
     ]
-    by_name = version <= NAMES_LAST
-    data = TopicProduceData(
-        name=topic.name if by_name else "",
-        topic_id=ZERO_UUID if by_name else topic.id,
-        partition_data=parts,
-    )
+    topic_id = ZERO_UUID if version <= NAMES_LAST else topic.id
+    data = TopicProduceData(name=topic.name, topic_id=topic_id, partition_data=parts)
     return ProduceRequest(
         acks=acks, timeout_ms=timeout_ms, transactional_id=transactional_id, topic_data=[data]
     )

@@ -22,10 +22,10 @@ if TYPE_CHECKING:
 
 
 def fetch_topic(topic: Topic, version: int, *parts: FetchPartition) -> FetchTopic:
-    """Build a FetchTopic by name or by id, as the version requires."""
+    """Build a FetchTopic with the id too, if the version takes ids."""
     by_name = version <= NAMES_LAST
     return FetchTopic(
-        topic=topic.name if by_name else "",
+        topic=topic.name,
         topic_id=ZERO_UUID if by_name else topic.id,
         partitions=list(parts),
     )

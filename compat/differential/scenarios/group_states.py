@@ -148,7 +148,7 @@ def _asked(peer: Peer, step: str, one: Member, topic: Topic) -> None:
             if member_id is not None and version < 9:
                 continue
             asked = OffsetFetchRequestTopics(
-                name=topic.name if version < 10 else "",
+                name=topic.name,
                 topic_id=topic.id if version >= 10 else bytes(16),
                 partition_indexes=[0, 1],
             )
@@ -168,8 +168,13 @@ def _asked(peer: Peer, step: str, one: Member, topic: Topic) -> None:
     for state in ("Empty", "stable", "PreparingRebalance", "CompletingRebalance", "Dead", "x"):
         version = peer.last(ListGroupsRequest)
         filtered = ListGroupsRequest(states_filter=[state])
-        listed = peer.quietly(filtered, version, ListGroupsResponse).groups
-        peer.note(f"{step}: among {state}", any(found.group_id == group for found in listed))
+        peer.note_from(
+            f"{step}: among {state}",
+            filtered,
+            version,
+            ListGroupsResponse,
+            lambda listed: any(found.group_id == group for found in listed.groups),
+        )
     for label, wrong in (
         ("another generation", sync(group, one.id, one.generation + 1)),
         ("a stranger", sync(group, "stranger", one.generation)),

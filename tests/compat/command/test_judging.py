@@ -121,7 +121,7 @@ def test_a_failed_preparation_is_blamed_on_its_own_api():
 @pytest.mark.parametrize(
     ("end", "version", "reason"),
     [
-        ("NotServed: CreateTopics (last)", 4, "CreateTopics is not advertised"),
+        ("NotServed: CreateTopics is not advertised (last)", 4, "CreateTopics is not advertised"),
         ("NoAnswer: preparation (answer)", 7, "CreateTopics v7 is not advertised"),
         ("IndexError: no topics (create_topic)", 4, "CreateTopics v7 is not advertised"),
         ("UnsupportedFieldError: FetchRequest.x is set (f)", 4, "needs a newer version of Fetch"),

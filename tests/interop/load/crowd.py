@@ -211,7 +211,7 @@ async def at_the_limit(member: Member, stream: trio.SocketStream) -> None:
 
 def produce_frame(member: Member, size: int = 100) -> bytes:
     records = batch(bytes(size))
-    return framed(request_for.produce(member.crowd.topic, records, acks=1), PRODUCE_VERSION)
+    return framed(request_for.produce(member.crowd.topic, records, acks=1), PRODUCE_VERSION.version)
 
 
 # Of every 40: 20 that are idle.
