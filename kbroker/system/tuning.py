@@ -173,7 +173,7 @@ def _keep_freed_buffers() -> None:
 
 def _save_address_space() -> None:
     """Stop glibc from reserving a heap of 64 MiB for each thread, if `ulimit -v` is set."""
-    from . import libc, processes  # here, since every command imports this module
+    from . import address_space, libc  # here, since every command imports this module
 
-    if processes.address_space_limit() is not None:
+    if address_space.address_space_limit() is not None:
         libc.call_if_present("mallopt", _M_ARENA_MAX, 1)

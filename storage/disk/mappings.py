@@ -8,7 +8,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.storage.errors import DiskError, DiskFull
-from kbroker.system.processes import address_space_limit
+from kbroker.system.address_space import address_space_limit
 
 from .interface import disk_error
 

@@ -20,7 +20,6 @@ SIGSTOP = _system.SIGSTOP
 STOP_SIGNALS = _system.STOP_SIGNALS
 Parent = _system.Parent
 accept_stop_requests = _system.accept_stop_requests
-address_space_limit = _system.address_space_limit
 count_descriptors = _system.count_descriptors
 descriptor_limit = _system.descriptor_limit
 disk_bytes = _system.disk_bytes

@@ -134,9 +134,3 @@ def disk_bytes() -> tuple[int, int]:
 def trim_heap() -> None:
     """Return free memory to the system. Only glibc keeps it, and can be asked to."""
     libc.call_if_present("malloc_trim", 0)
-
-
-def address_space_limit() -> int | None:
-    """Return the limit that `ulimit -v` sets, in bytes, or None if there is none."""
-    soft, _ = resource.getrlimit(resource.RLIMIT_AS)
-    return None if soft == resource.RLIM_INFINITY else soft

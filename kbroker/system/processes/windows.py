@@ -230,10 +230,6 @@ def _is_behind_launcher() -> bool:
     return is_other and sys.prefix != sys.base_prefix
 
 
-def address_space_limit() -> int | None:
-    return None
-
-
 def descriptor_limit() -> int | None:
     return _DESCRIPTORS_MAX
 
