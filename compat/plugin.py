@@ -20,7 +20,7 @@ from kbroker.compat.raw import RawClient
 from kbroker.compat.served import NotServed
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
+    from collections.abc import Callable, Generator, Mapping
 
     from pluggy import Result
 
@@ -32,6 +32,8 @@ KINDS: Mapping[str, type[Kbroker | ApacheKafka]] = {"kbroker": Kbroker, "apache"
 FOREIGN_WARNINGS = ("default", "ignore::DeprecationWarning", "ignore::ResourceWarning")
 SESSION = pytest.StashKey[str]()  # part of every topic and group name of this session
 LEFT_BEHIND = pytest.StashKey[list[str]]()
+# With --start, `kbroker compat` provides this. It ends the broker by a signal, and starts it again.
+RESTART: pytest.StashKey[Callable[[str], None]] = pytest.StashKey()
 # These helpers get pytest's detailed assertion messages.
 ASSERTING = (
     *("behaviour.topic_requests", "behaviour.consumer_groups", "behaviour.groups"),
@@ -71,6 +73,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "client(name): the stock client that it uses")
     config.addinivalue_line("markers", "java: needs Java and Maven")
     config.addinivalue_line("markers", "own_broker: starts one itself, whichever is judged")
+    config.addinivalue_line("markers", "restarts: stops the broker and starts it again")
     config.addinivalue_line("markers", "needs(*requests): not judged where these are not served")
     # Only our own warnings are errors. These come from importing the clients' modules.
     config.addinivalue_line("filterwarnings", r"ignore::DeprecationWarning:(aio)?kafka\.")
@@ -135,6 +138,8 @@ def not_judged(item: pytest.Item) -> str | None:
     fixtures = getattr(item, "fixturenames", ())
     if "start_broker" in fixtures or item.get_closest_marker("own_broker"):
         return "needs a broker that the test starts itself"
+    if item.get_closest_marker("restarts") and RESTART not in item.config.stash:
+        return "needs kbroker compat --start"
     call = getattr(item, "callspec", None)
     parameters = call.params.values() if call else ()
     needs_java = item.get_closest_marker("java") or "java" in fixtures or "java" in parameters

@@ -1,9 +1,8 @@
-"""Runs `kbroker compat`: surveys the broker, supervises the worker, cleans up and reports."""
+"""Runs `kbroker compat`: checks the options, has the rounds run, and reports."""
 
 from __future__ import annotations
 
 import os
-import sys
 import tempfile
 import time
 from pathlib import Path
@@ -13,33 +12,28 @@ from kbroker.cli.shared.remote import bootstrap_of, command_config_of, parse_boo
 from kbroker.common.inputs import UserError
 from kbroker.common.releases.release import UnknownRelease, find_release
 from kbroker.compat import login
+from kbroker.compat.brokers import HOST, Address
 from kbroker.compat.differential.recording import recorded
 from kbroker.compat.differential.run import new_seed
-from kbroker.compat.leftovers import FAILURES, made_by, remove, why_unfit
+from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.reports import SUFFIXES, conclude
 from kbroker.compat.reports.areas import AREAS
 from kbroker.compat.reports.baseline import BaselineError, read_baseline
-from kbroker.compat.reports.results import Run, selects
+from kbroker.compat.reports.results import Run
 
+from .crashes import StartedRun
 from .plan import RunPlan
 from .progress import progress
 from .redacting import redact
+from .rounds import Rounds, RunEnded
 from .slowness import TOO_SLOW
+from .starting import StartedBroker
 from .supervising import Worker, noting_signals
-from .target import session_of, survey
-from .watching import Watch, describe_failure
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Collection
 
     from kbroker.common.releases.release import Release
-
-    from .target import Target
-
-UNFINISHED = "the run ended early"
-CRASHED = "its process crashed in a client library"
-LAST_TRY_S = 3.0  # the wait for a broker that has failed, to clean up after all
 
 
 def main(arguments: argparse.Namespace) -> int:
@@ -56,28 +50,30 @@ def main(arguments: argparse.Namespace) -> int:
             is_long=arguments.long,
             at_once=arguments.at_once,
             request_timeout_s=arguments.request_timeout,
+            skipped=arguments.skip,
         )
+        secrets = _log_in_with(command_config_of(arguments))
         if arguments.list:
             return _list(plan)
         try:
             baseline = read_baseline(arguments.baseline) if arguments.baseline else None
         except BaselineError as error:
             raise UserError(str(error)) from error
-        addresses = parse_bootstrap(bootstrap_of(arguments), "--bootstrap")
-        secrets = _log_in_with(command_config_of(arguments))
+        bootstrap = _bootstrap(arguments)
+        addresses = parse_bootstrap(bootstrap, "--bootstrap")
         run = Run(
-            target=bootstrap_of(arguments),
+            target=bootstrap,
             reference=f"Apache Kafka {release.version}",
             command=_repeating(arguments, release),
             disposable=arguments.disposable,
         )
         began = time.monotonic()
-        plan.target = _reach(addresses, plan, run)
         with noting_signals() as signals:
-            if plan.target is not None:
-                _check(plan, run, signals, began + arguments.timeout)
+            with progress() as shown:
+                rounds = Rounds(run, addresses, signals, began + arguments.timeout, shown)
+                _check(rounds, plan, arguments.start)
             run.seconds = time.monotonic() - began
-            redact(run, secrets, plan.target.foreign_names if plan.target else ())
+            redact(run, secrets, rounds.foreign_names)
             return conclude(
                 run,
                 baseline=baseline,
@@ -115,17 +111,21 @@ def _list(plan: RunPlan) -> int:
             pass
         if worker.failure:
             raise UserError(worker.failure)
-    _refuse_unknown(plan.words, worker.checks)
+    plan.refuse_unknown(worker.checks)
     width = max(map(len, AREAS))
     for check in sorted(worker.checks.values(), key=lambda one: list(AREAS).index(one.area)):
-        print(f"{check.area:<{width}}  {check.id}")
+        if not plan.why_skipped([check.id]):
+            print(f"{check.area:<{width}}  {check.id}")
     return 0
 
 
-def _refuse_unknown(words: list[str], ids: Collection[str]) -> None:
-    for word in words:
-        if not any(selects(word, check_id) for check_id in ids):
-            raise UserError(f"--check {word}: there is no such check. --list prints them all.")
+def _bootstrap(arguments: argparse.Namespace) -> str:
+    """Return the broker's addresses. A started broker never has the default ones."""
+    if arguments.start is None or arguments.bootstrap:
+        return bootstrap_of(arguments)
+    if "{port}" not in arguments.start:
+        raise UserError("--start needs {port} in its command, or the address in --bootstrap.")
+    return f"{HOST}:{free_ports(1)[0]}"
 
 
 def _log_in_with(path: str | None) -> list[str]:
@@ -139,72 +139,25 @@ def _log_in_with(path: str | None) -> list[str]:
 
 def _repeating(arguments: argparse.Namespace, release: Release) -> list[str]:
     """Return the start of a command line that repeats a check of this run."""
-    words = ["kbroker", "compat", "--bootstrap", bootstrap_of(arguments), "--as", release.name]
+    words = ["kbroker", "compat", *(["--start", arguments.start] if arguments.start else [])]
+    if arguments.bootstrap or not arguments.start:
+        words += ["--bootstrap", bootstrap_of(arguments)]
+    words += ["--as", release.name]
     if path := command_config_of(arguments):
         words += ["--command-config", path]
     return words + [f"--{flag}" for flag in ("disposable", "long") if getattr(arguments, flag)]
 
 
-def _reach(addresses: list[tuple[str, int]], plan: RunPlan, run: Run) -> Target | None:
-    """Survey the first broker that answers. If none does, note why in the run."""
-    failures = []
-    for host, port in addresses:
-        try:
-            return survey(host, port, plan.request_timeout_s)
-        except FAILURES as error:
-            failures.append(f"the broker at {host}:{port} {describe_failure(error)}")
-    run.ended = "; ".join(failures)
-    return None
-
-
-def _check(plan: RunPlan, run: Run, signals: list[str], deadline: float) -> None:
-    """Run the checks into `run`, and remove what they made however they end."""
-    target = plan.target
-    assert target is not None
-    run.served = target.served
-    # Even on a disposable broker, the cleanup has no business with anything foreign.
-    target.impose_terms(plan.seed, plan.request_timeout_s, is_disposable=False)
-    session = session_of(plan.seed)
-    print(f"The names of this run's topics and groups contain {made_by(session)}", file=sys.stderr)
-    is_large = not plan.is_disposable and (plan.areas or not plan.words)
-    if is_large and (why := why_unfit(target.broker, session)):
-        run.ended = f"{why}; --check still runs single checks"
-        run.left_behind = remove(target.broker, session)
-        return
-    unconfirmed = plan.words
-    watch = Watch(target.broker)
+def _check(rounds: Rounds, plan: RunPlan, start_command: str | None) -> None:
+    run = rounds.run
     try:
-        with watch, Worker(plan) as worker, progress() as show:
-            while not run.ended and worker.runs():
-                if unconfirmed and worker.has_begun:
-                    _refuse_unknown(unconfirmed, worker.checks)
-                    unconfirmed = []
-                if worker.done_at:
-                    show(*worker.counts)
-                if signals:
-                    run.ended = f"it was interrupted by {signals[0]}"
-                elif time.monotonic() > deadline:
-                    run.ended = (
-                        f"it reached --timeout while it ran {worker.running_at(time.monotonic())}"
-                    )
-                elif watch.failure:
-                    break
-            run.ended = run.ended or (None if watch.failure else worker.failure)
-            if not signals:
-                watch.settle()
-    finally:
-        if watch.failure:
-            timeout_s = min(plan.request_timeout_s, LAST_TRY_S)
-            target.impose_terms(plan.seed, timeout_s, is_disposable=False)
-        if signals:
-            print("Cleaning up. A third interruption would leave topics behind.", file=sys.stderr)
-        run.left_behind = remove(target.broker, session)
-    if watch.failure:
-        during = worker.running_at(watch.well_at)
-        run.ended = f"the broker at {run.target} {watch.failure}; this began during {during}"
-    reason = UNFINISHED if run.ended else CRASHED
-    run.checks = worker.results(reason, watch)
+        if start_command is None:
+            rounds.run_round(plan)
+        else:
+            host, port = rounds.addresses[0]
+            broker = StartedBroker(start_command, Address(port, host), plan.folder)
+            StartedRun(rounds, broker).run(plan)
+    except RunEnded as error:
+        run.ended = str(error)
     if slow := sum(check.reason.startswith(TOO_SLOW) for check in run.checks):
         run.notes.append(f"Checks that were {TOO_SLOW}: {slow}. A lower --at-once may help.")
-    if not run.ended:
-        _refuse_unknown(unconfirmed, worker.checks)

@@ -7,40 +7,67 @@ import time
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+from kbroker.compat.reports.results import Outcome
 
-    Show = Callable[[int, int, int], None]  # takes the checks that are done, all, and differing
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator
+
+    from kbroker.compat.reports.results import Check
 
 LINE_EVERY_S = 10.0
+NAMES_SHOWN = 2
+
+
+class Progress:
+    """The counts of a run. `draw` takes the checks that are done, all checks, and a text."""
+
+    def __init__(self, draw: Callable[[int, int, str], None]) -> None:
+        self._draw = draw
+        self._done = self._total = self._different = 0
+
+    def count(self, done: Collection[Check], total: int) -> None:
+        self._done, self._total = len(done), total
+        self._different = sum(check.outcome is Outcome.DIFFERENT for check in done)
+
+    def show(self, awaited: str) -> None:
+        """Show the counts, and what the run waits for. A list with commas is shortened."""
+        names = awaited.split(", ")
+        if len(names) > NAMES_SHOWN:
+            awaited = f"{', '.join(names[:NAMES_SHOWN])} and {len(names) - NAMES_SHOWN} more"
+        self._draw(self._done, self._total, f"{self._different} different; waiting for {awaited}")
 
 
 @contextmanager
-def progress() -> Iterator[Show]:
+def progress() -> Iterator[Progress]:
     if not sys.stderr.isatty():
-        yield _Lines().show
+        yield Progress(_Lines().draw)
         return
+    from rich import progress as bars
     from rich.console import Console
-    from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
+    from rich.table import Column
 
+    rest = Column(ratio=1, no_wrap=True)
     columns = (
-        *(TextColumn("checking"), BarColumn(), MofNCompleteColumn()),
-        *(TextColumn("{task.description}"), TimeElapsedColumn()),
+        *(bars.BarColumn(10), bars.MofNCompleteColumn(), bars.TimeElapsedColumn()),
+        bars.TextColumn("{task.description}", markup=False, table_column=rest),
     )
-    with Progress(*columns, console=Console(stderr=True), transient=True) as bar:
+    with bars.Progress(*columns, console=Console(stderr=True), transient=True, expand=True) as bar:
         task = bar.add_task("", total=None)
 
-        def show(done: int, total: int, different: int) -> None:
-            bar.update(task, completed=done, total=total, description=f"{different} different")
+        def draw(done: int, total: int, text: str) -> None:
+            bar.update(task, completed=done, total=total or None, description=text)
 
-        yield show
+        yield Progress(draw)
 
 
 class _Lines:
-    def __init__(self) -> None:
-        self._due_at = 0.0
+    """Prints a line when the first check is done, and at intervals."""
 
-    def show(self, done: int, total: int, different: int) -> None:
-        if time.monotonic() >= self._due_at:
-            self._due_at = time.monotonic() + LINE_EVERY_S
-            print(f"{done} of {total} checks done, {different} different", file=sys.stderr)
+    def __init__(self) -> None:
+        self._due_at = time.monotonic() + LINE_EVERY_S
+        self._done = 0
+
+    def draw(self, done: int, total: int, text: str) -> None:
+        if time.monotonic() >= self._due_at or (done and not self._done):
+            self._due_at, self._done = time.monotonic() + LINE_EVERY_S, done
+            print(f"{done} of {total or '?'} checks done, {text}", file=sys.stderr)

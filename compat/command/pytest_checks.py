@@ -33,7 +33,7 @@ UNSUPPORTED = re.compile(r"is not (served|advertised|finalized)|is refused")
 # Stock clients say so if the broker does not advertise an API that they need.
 UNSUPPORTED_BY_CLIENTS = re.compile(r"_UNSUPPORTED_FEATURE|IncompatibleBrokerVersion")
 # Helpers that prepare a test. A failure in one says nothing about the test's subject.
-PREPARATIONS = {"make_topic", "create_topic", "coordinate"}
+PREPARATIONS = {"make_topic", "create_topic", "coordinate", "prepared"}
 TEXT_CHARACTERS_MAX = 2000
 
 

@@ -36,6 +36,7 @@ def redact(run: Run, secrets: Sequence[str], foreign_names: Collection[str]) -> 
         return hidden(value)
 
     run.ended = said(run.ended)
+    run.command = hidden(run.command)
     run.left_behind = hidden(run.left_behind)
     for check in run.checks:
         check.reason = said(check.reason)

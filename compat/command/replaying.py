@@ -16,8 +16,8 @@ from kbroker.compat.reports.results import Outcome
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 
 from .assumptions import DISPOSABLE, Doubts
-from .plan import DONE, STARTED
-from .scenario_checks import INDEPENDENT, planned_checks, scenario_checks
+from .plan import DONE, UNANSWERED
+from .scenario_checks import INDEPENDENT, first_unanswered, planned_checks, scenario_checks
 from .slowness import outlasting_sessions
 
 if TYPE_CHECKING:
@@ -64,7 +64,12 @@ class Replays:
         return [partial(self._run, *one) for one in chosen]
 
     def _run(self, scenario: Scenario, planned: list[Check]) -> None:
-        self._plan.emit(STARTED, planned[:1])
+        # Steps build on each other, so a scenario is skipped as a whole.
+        every = planned_checks(scenario.name, self._recording.scenarios[scenario.name])
+        if reason := self._plan.why_skipped([check.id for check in every]):
+            self._plan.emit(DONE, [replace(check, reason=reason) for check in planned])
+            return
+        self._plan.begin(planned[0])
         self._plan.emit(DONE, list(filter(self._plan.wants, self._judge(scenario))))
 
     def _judge(self, scenario: Scenario) -> list[Check]:
@@ -81,6 +86,9 @@ class Replays:
         began = time.monotonic()
         (observed,) = run_all([scenario], {"r": target.side}, versions, plan.seed, at_once=1)
         seconds = time.monotonic() - began
+        if plan.is_stepwise:
+            theirs = self._recording.scenarios[scenario.name]
+            plan.emit(UNANSWERED, first_unanswered(scenario.name, theirs, observed["r"]))
         return outlasting_sessions(self._compare(scenario, observed["r"]), seconds)
 
     def _compare(self, scenario: Scenario, observed: Observations) -> list[Check]:

@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from collections import Counter
 from dataclasses import dataclass
+from itertools import takewhile
 from typing import TYPE_CHECKING
 
-from kbroker.compat.compare import ABSENT, FRAMES, NOTE
+from kbroker.compat.compare import ABSENT, CLOSED, FRAMES, NOTE, SILENT
 from kbroker.compat.differential.peer import NOT_SENT, Entry, NoAnswer, names_version
 from kbroker.compat.differential.run import KEYS, numbered, paired
 from kbroker.compat.reports.areas import area_of_api
@@ -113,6 +114,17 @@ def scenario_checks(
         elif not check.reason:
             check.outcome, check.reason = Outcome.EQUAL, replaced.get(check.id, "")
     return list(checks.values())
+
+
+def first_unanswered(name: str, recorded: Observations, observed: Observations) -> list[Check]:
+    """Return the check of the request from which on the broker did not respond, if there is one."""
+    lost = list(takewhile(lambda e: e.answer in (CLOSED, SILENT), reversed(observed.history)))
+    if not lost:
+        return []
+    also_on_kafka = {e.step for e in recorded.transcript if e.answer in (CLOSED, SILENT)}
+    first = next((e for e in reversed(lost) if e.step not in also_on_kafka), lost[0])
+    sent = Difference(step=first.step, api=first.api, version=first.version, request=first.request)
+    return [Check(_id(name, first), "", differences=[sent])]
 
 
 @dataclass

@@ -12,10 +12,10 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from kbroker.compat.programs import IMPORT_ROOT, module_command
-from kbroker.compat.reports.results import Check, Outcome
+from kbroker.compat.reports.results import Check
 from kbroker.system.processes import STOP_SIGNALS, hang_up_signals
 
-from .plan import DONE, PLANNED, Events
+from .plan import DONE, PLANNED, REQUESTS, STARTED, UNANSWERED, Events, job_of
 from .slowness import after_a_pause
 from .watching import INTERVAL_S
 
@@ -36,6 +36,8 @@ class Worker:
         self.checks: dict[str, Check] = {}
         self.done_at: dict[str, float] = {}
         self._started_at: dict[str, float] = {}
+        self.unanswered: dict[str, Check] = {}  # by scenario
+        self._request = ""
         self._events = Events(plan)
         self._log = plan.folder / "log"
         (plan.folder / "plan").write_bytes(pickle.dumps(plan))
@@ -78,11 +80,10 @@ class Worker:
         last = said.rpartition("\n")[2]
         return f"the suite failed with status {self._process.returncode}: {last}\n{said}"
 
-    @property
-    def counts(self) -> tuple[int, int, int]:
-        """Return how many checks are done, planned and different."""
-        different = sum(one.outcome is Outcome.DIFFERENT for one in self.checks.values())
-        return len(self.done_at), len(self.checks), different
+    def take_request(self) -> str:
+        """Return the request for whose reply the worker waits, once, or else ""."""
+        request, self._request = self._request, ""
+        return request
 
     @property
     def has_begun(self) -> bool:
@@ -93,18 +94,23 @@ class Worker:
         """Name the tests and scenarios that were under way at a moment, or just after it."""
         later = [one for one in self._started_at if self.done_at.get(one, inf) >= moment]
         soon = [one for one in later if self._started_at[one] <= moment + INTERVAL_S]
-        return ", ".join(map(_job_of, soon or later[:1])) or "no check"
+        return ", ".join(map(job_of, soon or later[:1])) or "no check"
+
+    def jobs_since(self, moment: float) -> list[str]:
+        """Return the tests and scenarios that have run since a moment, or else the last one."""
+        later = [one for one in self._started_at if self.done_at.get(one, inf) >= moment]
+        return [job_of(one) for one in later or list(self._started_at)[-1:]]
 
     def results(self, reason: str, watch: Watch) -> list[Check]:
         """Return all checks. Those not done, or differing since the broker failed, get `reason`."""
         trusted_until = watch.well_at if watch.failure else inf
-        started_at = {_job_of(check_id): at for check_id, at in self._started_at.items()}
+        started_at = {job_of(check_id): at for check_id, at in self._started_at.items()}
         found = []
         for check in self.checks.values():
             done_at = self.done_at.get(check.id)
             if done_at is None or (check.differences and done_at > trusted_until):
                 check = Check(check.id, check.area, reason=reason, steps=check.steps)
-            elif pause_s := watch.longest_pause(started_at.get(_job_of(check.id), inf), done_at):
+            elif pause_s := watch.longest_pause(started_at.get(job_of(check.id), inf), done_at):
                 check = after_a_pause(check, pause_s)
             found.append(check)
         return found
@@ -113,14 +119,13 @@ class Worker:
         for kind, checks in self._events.new():
             if kind in (PLANNED, DONE):
                 self.checks.update((check.id, check) for check in checks)
-            if kind != PLANNED:
+            if kind in REQUESTS:
+                self._request = kind
+            elif kind == UNANSWERED:
+                self.unanswered.update((job_of(check.id), check) for check in checks)
+            elif kind in (STARTED, DONE):
                 times = self.done_at if kind == DONE else self._started_at
                 times.update((check.id, time.monotonic()) for check in checks)
-
-
-def _job_of(check_id: str) -> str:
-    """Return the name of a check's test or scenario."""
-    return check_id if "/test_" in check_id else check_id.partition("/")[0]
 
 
 @contextmanager

@@ -12,11 +12,12 @@ import pytest
 
 from kbroker.common.releases.release import find_release
 from kbroker.compat import login
+from kbroker.compat.plugin import RESTART
 from kbroker.compat.raw import RawClient
 from kbroker.compat.reports.results import Check, Outcome
 from kbroker.wire.api_keys import ApiKey
 
-from .plan import DONE, PLANNED, STARTED
+from .plan import DONE, NEEDS_START, PLANNED
 from .pytest_checks import Observer, planned_check
 from .slowness import TOO_SLOW, Position
 
@@ -38,7 +39,7 @@ DELETING_TOPICS = (
     "clients.admin_",
 )
 # The fixtures of module scope, except `broker`. pytest has no public way to ask for a scope.
-SHARED_FIXTURES = frozenset(("cleaned", "old", "stamped", "written"))
+SHARED_FIXTURES = frozenset(("cleaned", "old", "restarted", "stamped", "written"))
 
 
 def with_tests(
@@ -75,6 +76,9 @@ class _Tests:
         self._plan = plan
         self._run = run
         self._doubts = doubts
+
+    def pytest_configure(self, config: pytest.Config) -> None:
+        config.stash[RESTART] = self._restart
 
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         if session.testsfailed:
@@ -122,6 +126,10 @@ class _Tests:
             return str(mark.kwargs.get("reason", "skipped"))
         if item.get_closest_marker("full") and not self._plan.is_long:
             return "needs --long"
+        if reason := self._plan.why_skipped([check.id]):
+            return reason
+        if item.get_closest_marker("restarts") and not self._plan.may_restart:
+            return NEEDS_START
         chosen = login.chosen()
         if check.area == "clients" and chosen and chosen.unusable_by_clients:
             return chosen.unusable_by_clients
@@ -129,18 +137,29 @@ class _Tests:
 
     def _run_batch(self, items: list[pytest.Item]) -> None:
         assert RawClient.terms is not None
-        interval_s = self._plan.request_timeout_s / LOOKS_PER_TIMEOUT
         # With the session as the next item, pytest keeps only the fixtures of the session.
         following: list[Any] = [*items[1:], items[0].session]
         for item, after in zip(items, following, strict=True):
-            self._plan.emit(STARTED, [planned_check(item.nodeid)])
+            self._plan.begin(planned_check(item.nodeid))
             RawClient.terms.guard.refusal = ""
-            signal.signal(signal.SIGALRM, time_limits(self._plan.request_timeout_s))
-            signal.setitimer(signal.ITIMER_REAL, interval_s, interval_s)
+            self._start_timer()
             try:
                 item.ihook.pytest_runtest_protocol(item=item, nextitem=after)
             finally:
                 signal.setitimer(signal.ITIMER_REAL, 0)
+
+    def _start_timer(self) -> None:
+        interval_s = self._plan.request_timeout_s / LOOKS_PER_TIMEOUT
+        signal.signal(signal.SIGALRM, time_limits(self._plan.request_timeout_s))
+        signal.setitimer(signal.ITIMER_REAL, interval_s, interval_s)
+
+    def _restart(self, signal_name: str) -> None:
+        """Have the command restart the broker, which does not count toward the test's time."""
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        reason = self._plan.request(signal_name)
+        self._start_timer()
+        if reason:
+            pytest.skip(reason)
 
 
 def starts_early(check_id: str, release: str) -> bool:

@@ -11,7 +11,7 @@ from kbroker.compat.leftovers import FAILURES, ONE_LISTING, Asker
 from kbroker.compat.login import LoginFailed
 from kbroker.compat.raw import ConnectionClosed
 from kbroker.security.authentication.errors import TlsError
-from kbroker.wire.messages.metadata import MetadataRequest
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
@@ -39,14 +39,22 @@ def describe_failure(error: BaseException) -> str:
     return f"sends responses that cannot be used: {error}"
 
 
+def probe(broker: Broker) -> MetadataResponse:
+    """Ask for ApiVersions and Metadata on a new connection. Raises one of FAILURES."""
+    with Asker(broker.host, broker.port) as asker:
+        response: MetadataResponse = asker.newest(MetadataRequest(topics=[]), ONE_LISTING)
+    return response
+
+
 class Watch:
-    """Asks a broker for ApiVersions and Metadata, on a new connection each time."""
+    """Probes a broker at intervals."""
 
     def __init__(self, broker: Broker) -> None:
         self._broker = broker
         self._stopped = threading.Event()
         self._hurried = threading.Event()
         self.well_at = time.monotonic()  # when the last probe that succeeded began
+        self.paused = threading.Lock()  # no probe is sent while a caller holds this
         self.failure: str | None = None
         self._pauses: list[tuple[float, float]] = []  # the start and end of each
 
@@ -74,14 +82,17 @@ class Watch:
             due = time.monotonic() + INTERVAL_S
             self._hurried.wait(INTERVAL_S)
             self._hurried.clear()
+            if self._stopped.is_set():
+                return
             began = time.monotonic()
             try:
-                with Asker(self._broker.host, self._broker.port) as asker:
-                    asker.newest(MetadataRequest(topics=[]), ONE_LISTING)
+                with self.paused:
+                    due += time.monotonic() - began  # a restart is no pause of the broker
+                    probe(self._broker)
             except FAILURES as error:
                 failures += 1
                 if failures == FAILURES_MAX or isinstance(error, TimeoutError):
-                    self.failure = describe_failure(error)
+                    self.failure = self.failure or describe_failure(error)
                     return
             else:
                 if (now := time.monotonic()) - due > PAUSE_S:

@@ -55,7 +55,9 @@ def main(folder: Path) -> None:
         keeping, deleting, alone = replays.jobs()
         # When a topic is deleted, the old coordinator drops all empty groups without offsets.
         drops_groups = release.behaviour.has_old_group_coordinator
-        if plan.is_disposable and drops_groups:
+        if plan.is_stepwise:  # in search of a crash, the quick ones go first
+            phases = [keeping, deleting, tests, early_tests]
+        elif plan.is_disposable and drops_groups:
             phases = [early_tests, tests, keeping, deleting]
         elif plan.is_disposable:  # some tests change the cluster, which scenarios would see
             phases = [[*early_tests, *tests], keeping, deleting]
@@ -99,7 +101,7 @@ def _side_by_side(jobs: Sequence[Job], plan: RunPlan) -> None:
             return index
 
         children = []
-        for _ in range(min(plan.at_once, len(jobs))):
+        for _ in range(min(1 if plan.is_stepwise else plan.at_once, len(jobs))):
             if (pid := os.fork()) == 0:
                 status = 1
                 try:

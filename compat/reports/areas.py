@@ -17,7 +17,8 @@ AREAS = {
     "transactions": "transactions and their markers",
     "share-groups": "share groups",
     "streams-groups": "streams groups",
-    "security": "ACLs, quotas, credentials and tokens",
+    "restarts": "data across a clean stop and a SIGKILL",
+    "security": "logins, ACLs, quotas, credentials and tokens",
     "clients": "librdkafka, kafka-python and aiokafka",
 }
 # The first pattern that is found in an API's name decides. All other APIs are of the cluster.
@@ -37,6 +38,8 @@ OF_APIS = {
 }
 # The same for the modules in behaviour/.
 OF_MODULES = {
+    "restarts": "restarts",
+    "security": "logins",
     "protocol": "framing|handshake|headers|versions",
     "share-groups": "share",
     "consumer-groups": "consumer_groups",

@@ -14,7 +14,7 @@ from .areas import AREAS
 from .baseline import Baseline
 from .findings import findings_of
 from .matrix import matrix_of
-from .results import Outcome
+from .results import WHOLE_RUN, Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -83,11 +83,15 @@ def described(findings: Sequence[DifferenceGroup], command: Sequence[str]) -> li
             "reasons": sorted(finding.reasons),
             "count": finding.count,
             "steps": finding.steps,
-            "repeat": shlex.join([*command, "--check", finding.check.id]) if command else None,
+            "repeat": _repeating(command, finding.check.id) if command else None,
             "example": _example(finding.check.id, finding.example) if i < EXAMPLES_MAX else None,
         }
         for i, finding in enumerate(findings)
     ]
+
+
+def _repeating(command: Sequence[str], check_id: str) -> str:
+    return shlex.join(command if check_id == WHOLE_RUN else [*command, "--check", check_id])
 
 
 def _counts(checks: Sequence[Check]) -> dict[str, int]:

@@ -23,7 +23,7 @@ from .circumstances import (
     is_unread_timestamp,
     unasked_assignment,
 )
-from .results import NULL_OR_EMPTY, ORDER, OTHER_VALUES
+from .results import BROKER_FAILS, NULL_OR_EMPTY, ORDER, OTHER_VALUES, WHOLE_RUN
 from .stock_clients import APIS, oddity, shut_out
 from .tables import lookup, table
 
@@ -65,6 +65,10 @@ class Cause:
 
 def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | None]]:
     """Return a difference's causes, each with its field. Beside another error, no field counts."""
+    if difference.place == BROKER_FAILS:
+        where = "under several checks at once" if check_id == WHOLE_RUN else f"in {check_id}"
+        why = "Every client loses the broker, whichever of them sends the request."
+        return [(Cause(Severity.CLIENTS, f"The broker crashes or hangs {where}", why), None)]
     found = _causes(check_id, difference)
     if odd := oddity(check_id, difference):
         return [(_of_odd_request(cause, odd), field) for cause, field in found]

@@ -17,11 +17,15 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from kbroker.compat.tree import Tree
 
 ORDER = " (order)"  # ends the path of a list that has Kafka's entries in another order
 # The mismatches of a test's comparison, besides "EXPECTED -> ACTUAL" for two error codes.
 NULL_OR_EMPTY, OTHER_VALUES = "null or empty", "other values"
+BROKER_FAILS = "the broker crashes or hangs"  # the `place` of such a difference
+WHOLE_RUN = "run"  # the id under which a crash is reported that no single check causes
 
 
 class Outcome(StrEnum):
@@ -112,6 +116,10 @@ class Run:
     notes: list[str] = field(default_factory=list)
     served: dict[int, range] = field(default_factory=dict)  # the broker's versions, by API key
     has_matrix: bool = False  # whether the report also counts by item, client and API version
+
+    def update(self, checks: Iterable[Check]) -> None:
+        """Add checks, and replace those with the same ids."""
+        self.checks = list({check.id: check for check in (*self.checks, *checks)}.values())
 
 
 def selects(word: str, check_id: str) -> bool:

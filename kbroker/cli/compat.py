@@ -23,8 +23,9 @@ _EPILOG = """\
 The exit status is 0 if nothing differs, 1 if something does, and 2 if the checks could not run. See
 docs/compat.md for the report, and for what is safe on a cluster that is in use.
 
-example:
+examples:
   kbroker compat --bootstrap localhost:9092 --report report.html
+  kbroker compat --start './broker --port {port} --dir {data}'
 """
 
 
@@ -32,6 +33,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.epilog = _EPILOG
     add_bootstrap(parser)
     add = parser.add_argument
+    add(
+        "--start",
+        type=str,
+        metavar="COMMAND",
+        help="start the broker with this shell command, restart it after a crash, and test what "
+        "survives a restart; {host}, {port} and {data}, an empty directory, are filled in",
+    )
     add(
         "--as",
         dest="release",
@@ -47,6 +55,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default=[],
         metavar="ID",
         help="run only this check, or those below it, such as fetch.offsets; can be repeated",
+    )
+    add(
+        "--skip",
+        action="append",
+        default=[],
+        metavar="ID",
+        help="leave out this check with its scenario, or those below it; * matches any text; "
+        "can be repeated",
     )
     add("--list", action="store_true", help="print the checks and their areas, and run nothing")
     add("--long", action="store_true", help="also run the longest tests")

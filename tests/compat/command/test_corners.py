@@ -7,8 +7,11 @@ import pytest
 
 from kbroker.compat.command import plan, progress
 from kbroker.compat.command.fairness import differing_fields
+from kbroker.compat.reports.results import Check, Outcome
 
 from .scripted import Clock
+
+DIFFERENT = Check("a", "", Outcome.DIFFERENT)
 
 
 def test_lists_of_different_lengths_or_without_names_are_not_reordered():
@@ -29,12 +32,13 @@ def test_an_event_that_is_written_only_in_part_is_an_error(tmp_path, monkeypatch
             one.emit(plan.DONE, [])
 
 
-def test_a_pipe_gets_a_line_at_once_and_then_every_ten_seconds(monkeypatch, capsys):
+def test_a_pipe_gets_a_line_at_the_first_result_and_then_every_ten_seconds(monkeypatch, capsys):
     monkeypatch.setattr(progress, "time", clock := Clock())
-    with progress.progress() as show:
-        for clock.now in (0, 9.5, 10, 19.5):
-            show(int(clock.now), 20, 1)
-    lines = [f"{done} of 20 checks done, 1 different" for done in (0, 10)]
+    with progress.progress() as shown:
+        for clock.now in (0, 1, 10.5, 11, 20.5):
+            shown.count([DIFFERENT] * int(clock.now), 20)
+            shown.show("a, b, c, d")
+    lines = [f"{n} of 20 checks done, {n} different; waiting for a, b and 2 more" for n in (1, 11)]
     assert capsys.readouterr().err.splitlines() == lines
 
 
@@ -48,8 +52,9 @@ def test_a_terminal_gets_a_bar_with_the_counts_which_is_erased_at_the_end(monkey
     for variable in ("TTY_COMPATIBLE", "TTY_INTERACTIVE", "FORCE_COLOR", "COLUMNS"):
         monkeypatch.delenv(variable, raising=False)
     monkeypatch.setattr(sys, "stderr", terminal := Terminal())
-    with progress.progress() as show:
-        show(3, 7, 2)
+    with progress.progress() as shown:
+        shown.count([DIFFERENT, DIFFERENT, Check("b", "")], 7)
+        shown.show("test_a[red]")
     assert "3/7" in terminal.getvalue()
-    assert "2 different" in terminal.getvalue()
+    assert "2 different; waiting for test_a[red]" in terminal.getvalue()
     assert terminal.getvalue().endswith("\x1b[2K")

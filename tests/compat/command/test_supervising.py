@@ -9,7 +9,7 @@ from contextlib import nullcontext
 
 import pytest
 
-from kbroker.compat.command import main, progress, supervising
+from kbroker.compat.command import main, progress, rounds, supervising
 from kbroker.compat.command.plan import DONE, PLANNED, STARTED, Events, RunPlan
 from kbroker.compat.command.target import Target
 from kbroker.compat.command.watching import Watch
@@ -39,15 +39,15 @@ class Stage:
         self.watch = Watch(None)
         self.watch._run, self.watch.settle = int, lambda: self.calls.append("settle")
         target = Target(None, {}, 1, {}, {}, foreign_names=frozenset({"orders"}))
-        for module in (main, supervising, progress):
+        for module in (main, rounds, supervising, progress):
             patch.setattr(module, "time", self.clock)
         patch.setattr(supervising.subprocess, "Popen", self._start)
         patch.setattr(supervising.os, "killpg", lambda _, number: self.calls.append(number.name))
-        patch.setattr(main, "survey", lambda *_: target)
-        patch.setattr(main, "Watch", lambda _: self.watch)
+        patch.setattr(rounds, "survey", lambda *_: target)
+        patch.setattr(rounds, "Watch", lambda _: self.watch)
         patch.setattr(main, "noting_signals", lambda: nullcontext(self.signals))
-        patch.setattr(main, "why_unfit", lambda *_: self.calls.append("trial") or self.unfit)
-        patch.setattr(main, "remove", self._remove)
+        patch.setattr(rounds, "why_unfit", lambda *_: self.calls.append("trial") or self.unfit)
+        patch.setattr(rounds, "remove", self._remove)
 
     def _start(self, command, **options):
         self.calls.append("start")
@@ -91,7 +91,7 @@ def test_a_run_tries_a_topic_then_checks_and_cleans_up_after_its_worker_is_gone(
     )
     mark, shown = ended.err.splitlines()
     assert mark.split()[-1] == f"-{stage.session}-" == f"-{stage.plan.seed}r-"
-    assert shown == "1 of 2 checks done, 0 different"
+    assert shown == "1 of 2 checks done, 0 different; waiting for a.b"
     plan = stage.plan
     assert (plan.at_once, plan.request_timeout_s, plan.is_long) == (12, 30, False)
     assert (plan.is_disposable, ended.report["disposable"], ended.report["notes"]) == (0, 0, [])

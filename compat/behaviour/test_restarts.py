@@ -1,0 +1,202 @@
+"""A broker keeps what it has acknowledged across a clean stop and across a SIGKILL.
+
+A start may be slow, so all tests share one restart for each signal. `restarting.py` has their
+first halves. If the broker keeps nothing, one test fails and the others are skipped.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import pytest
+
+from kbroker.compat.behaviour import restarting as before
+from kbroker.compat.behaviour.groups import coordinate, fetch_offsets
+from kbroker.compat.behaviour.topic_requests import (
+    LATEST,
+    READ_COMMITTED,
+    TopicId,
+    assert_error,
+    assert_none,
+    await_leaders,
+    describe,
+    fetch,
+    fetch_request,
+    list_offset,
+    make_topic,
+    produce,
+    records_of,
+)
+from kbroker.compat.behaviour.transactions import coordinate_transactions, ends
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.waiting import WaitTimeout, comes_to, until
+from kbroker.compat.plugin import RESTART
+from kbroker.compat.raw import RawClient
+from kbroker.wire.errors import ErrorCode
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from kbroker.compat.brokers import Broker
+
+    Restartable = tuple[Broker, Callable[[str], None]]
+
+T = TypeVar("T")
+
+pytestmark = [pytest.mark.restarts]
+
+LOADING_S = 60
+
+
+@dataclass
+class Restarted:
+    """A broker after its restart, and the name and the result or error of each preparation."""
+
+    broker: Broker
+    results: dict[object, tuple[str, Any]] = field(default_factory=dict)
+    keeps_data: bool = False
+
+    def prepared(self, preparation: Callable[[RawClient, str], T]) -> tuple[str, T]:
+        name, result = self.results[preparation]
+        if isinstance(result, BaseException):
+            raise result
+        return name, result
+
+    def loaded(self, preparation: Callable[[RawClient, str], T]) -> tuple[str, T]:
+        """Do as `prepared`, and wait until the topic has a leader."""
+        name, result = self.prepared(preparation)
+        with RawClient(self.broker.host, self.broker.port) as raw:
+            await_leaders(raw, name, 1)
+        return name, result
+
+
+@pytest.fixture(scope="module")
+def restartable(request: pytest.FixtureRequest) -> Iterator[Restartable]:
+    """Provide the broker of --start or else a new one, and a function that restarts it."""
+    if RESTART in request.config.stash:
+        yield request.getfixturevalue("broker"), request.config.stash[RESTART]
+        return
+    process = request.getfixturevalue("start_broker")({})
+
+    def restart(signal_name: str) -> None:
+        {"SIGTERM": process.stop, "SIGKILL": process.kill}[signal_name]()
+        process.start()
+
+    yield process, restart
+    process.wipe()
+
+
+@pytest.fixture(scope="module", params=["SIGTERM", "SIGKILL"])
+def restarted(
+    request: pytest.FixtureRequest, restartable: Restartable, unique: Callable[[str], str]
+) -> Restarted:
+    broker, restart = restartable
+    state = Restarted(broker)
+    for preparation in before.PREPARATIONS:
+        name = unique("kept")
+        try:
+            with RawClient(broker.host, broker.port) as raw:
+                state.results[preparation] = name, preparation(raw, name)
+        except (Exception, pytest.skip.Exception, pytest.fail.Exception) as error:
+            state.results[preparation] = name, error  # its own test raises it
+    oldest, _ = state.prepared(before.one_record)
+    restart(request.param)
+    with RawClient(broker.host, broker.port) as raw, suppress(WaitTimeout):
+        until(lambda: list_offset(raw, oldest, LATEST).offset > 0, timeout_s=raw.capped(LOADING_S))
+        state.keeps_data = True
+    return state
+
+
+@pytest.fixture
+def raw(restarted: Restarted) -> Iterator[RawClient]:
+    if not restarted.keeps_data:
+        pytest.skip("the broker keeps no data across this restart")
+    with RawClient(restarted.broker.host, restarted.broker.port) as client:
+        yield client
+
+
+def committed(raw: RawClient, name: str) -> tuple[int, str | None]:
+    coordinate(raw, name)
+    (found,) = fetch_offsets(raw, name, {name: [0]}).topics[0].partitions
+    return found.committed_offset, found.metadata
+
+
+def test_the_broker_keeps_data_across_a_restart(restarted: Restarted) -> None:
+    records_kept = int(restarted.keeps_data)
+    assert records_kept == 1, "even the oldest topic is gone or empty"
+
+
+def test_acknowledged_records_keep_their_offsets_and_order_across_a_restart(
+    raw: RawClient, restarted: Restarted
+) -> None:
+    name, _ = restarted.loaded(before.many_batches)
+    topic_id = TopicId.of(describe(raw, name))
+    found: list[tuple[int, bytes | None]] = []
+    while len(found) < len(before.VALUES) and (
+        more := records_of(fetch(raw, fetch_request(topic_id, len(found))))
+    ):
+        found += [(one.offset, one.value) for one in more]
+    assert found == list(enumerate(before.VALUES))
+    assert produce(raw, name, batch(b"next")).base_offset == len(before.VALUES)
+
+
+def test_a_batch_that_is_retried_after_a_restart_is_stored_once(
+    raw: RawClient, restarted: Restarted
+) -> None:
+    _, producer = restarted.loaded(before.idempotent_batches)
+    producer.raw = raw
+    retried = producer.send(2, 2)
+    assert_none(retried.error_code)
+    assert (retried.base_offset, producer.end()) == (2, 4)
+    assert producer.send(4).base_offset == 4
+
+
+def test_the_last_commit_survives_a_restart(raw: RawClient, restarted: Restarted) -> None:
+    name, _ = restarted.loaded(before.commits)
+    assert committed(raw, name) == (7, "at 7")
+
+
+def test_an_open_transaction_stays_hidden_and_can_commit_after_a_restart(
+    raw: RawClient, restarted: Restarted
+) -> None:
+    name, producer = restarted.loaded(before.open_transaction)
+    assert ends(raw, name) == (1, 2), "the last stable offset and the latest offset"
+    producer.raw = raw
+    coordinate_transactions(raw, name)
+    producer.commit()
+    comes_to(lambda: ends(raw, name), (3, 3))
+
+
+def test_an_aborted_transaction_stays_aborted_after_a_restart(
+    raw: RawClient, restarted: Restarted
+) -> None:
+    name, producer_id = restarted.loaded(before.aborted_transaction)
+    request = fetch_request(TopicId.of(describe(raw, name)), 1, isolation_level=READ_COMMITTED)
+    aborted = fetch(raw, request).aborted_transactions or []
+    assert [(one.producer_id, one.first_offset) for one in aborted] == [(producer_id, 1)]
+
+
+def test_a_deleted_group_has_no_offsets_after_a_restart(
+    raw: RawClient, restarted: Restarted
+) -> None:
+    name, _ = restarted.loaded(before.deleted_group)
+    offset, _ = committed(raw, name)
+    assert offset == -1
+
+
+def test_a_deleted_topic_and_its_records_stay_deleted_after_a_restart(
+    raw: RawClient, restarted: Restarted
+) -> None:
+    name, _ = restarted.prepared(before.deleted_topic)
+    assert_error(describe(raw, name).error_code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    make_topic(raw, name)
+    assert list_offset(raw, name, LATEST).offset == 0
+
+
+def test_a_search_by_time_finds_the_same_records_after_a_restart(
+    raw: RawClient, restarted: Restarted
+) -> None:
+    name, timestamps = restarted.loaded(before.timed_records)
+    assert [list_offset(raw, name, timestamp).offset for timestamp in timestamps] == [0, 1, 2]

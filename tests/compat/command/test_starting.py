@@ -1,0 +1,128 @@
+"""With --start, the suite owns the broker's process, names what crashes it, and restarts it."""
+
+import shlex
+import signal
+import socket
+import sys
+from pathlib import Path
+
+import pytest
+
+from kbroker.compat.brokers import Address
+from kbroker.compat.command import starting
+from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.kit.waiting import until
+
+from .running import checks, compat, names_on, started
+
+PYTHON = shlex.quote(sys.executable)
+KBROKER = f"{PYTHON} -m kbroker serve --listen {{host}}:{{port}} --data {{data}}"
+FATAL, OTHER = "fetch.offsets/Fetch/v12", "api_versions.cluster/DescribeCluster/v1"
+BOTH = checks("fetch.offsets", OTHER)
+KEEPS_DATA = "behaviour.restarts/test_the_broker_keeps_data_across_a_restart"
+
+
+@pytest.fixture
+def proxy(broker):
+    """Provide the command of a broker that crashes at Fetch v12."""
+    program = shlex.quote(str(Path(__file__).with_name("crashing_proxy.py")))
+    return f"{PYTHON} -I {program} {{port}} {broker.port} 1 12"
+
+
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", int(port))) == 0
+
+
+def test_a_crash_is_one_cause_with_its_request_and_the_run_goes_on(broker, proxy, tmp_path):
+    names = names_on(broker)
+    ended = compat(tmp_path, "", "--start", proxy, *BOTH, "--write-baseline=known.toml")
+    assert (ended.status, ended.different, ended.outcomes()[OTHER][0]) == (1, [FATAL], "equal")
+    (finding,) = ended.report["findings"]
+    example = finding["example"]
+    assert (example["api"], example["version"], bool(example["request"])) == ("Fetch", 12, True)
+    assert "status 3" in example["failure"]
+    assert "panic: index out of range" in example["failure"]
+    assert shlex.split(finding["repeat"])[2:5] == ["--start", proxy, "--as"]
+    assert FATAL in (tmp_path / "known.toml").read_text()
+    assert (ended.report["left_behind"], names_on(broker)) == ([], names)
+    assert not is_listening(ended.report["target"].split(":")[1])
+
+
+@pytest.mark.full
+def test_a_crash_that_does_not_recur_is_reported_and_blames_no_check(proxy, tmp_path):
+    ended = compat(tmp_path, "", "--start", f"{proxy} crashed", *BOTH)
+    (crash,) = (one for one in ended.report["findings"] if "crashes" in one["title"])
+    assert (ended.status, list(crash["steps"])) == (1, ["run"])
+    assert "fetch.offsets" in crash["example"]["failure"]
+    assert "--check" not in crash["repeat"]
+
+
+def test_a_skipped_check_is_not_sent_even_by_the_rest_of_its_scenario(proxy, tmp_path):
+    words = *checks("fetch.offsets/Fetch/v4", OTHER), "--skip=*/Fetch/v12"
+    ended = compat(tmp_path, "", "--start", proxy, *words)
+    assert ended.outcomes() == {
+        "fetch.offsets/Fetch/v4": ("not judged", "left out by --skip */Fetch/v12"),
+        OTHER: ("equal", ""),
+    }
+
+
+def test_a_command_that_ends_at_once_is_reported_with_its_output(tmp_path):
+    ended = compat(tmp_path, "", "--start", "echo no {port} {such}; exit 7")
+    assert (ended.status, "exits with status 7" in ended.report["ended"]) == (2, True)
+    assert ended.report["ended"].endswith(" {such}")
+
+
+def test_nothing_starts_without_an_address_or_at_one_that_is_in_use(broker, tmp_path):
+    assert "needs {port}" in compat(tmp_path, "", "--start", "touch ran").err
+    ended = compat(tmp_path, broker.bootstrap, "--start", "touch ran")
+    assert "another process listens" in ended.report["ended"]
+    assert (broker.running, (tmp_path / "ran").exists()) == (True, False)
+
+
+def test_a_clean_stop_waits_for_the_children_of_the_shell(proxy, tmp_path):
+    slow = f"(trap 'sleep 0.3; touch {{data}}/flushed' TERM; {proxy}); true"
+    broker = starting.StartedBroker(slow, Address(*free_ports(1)), tmp_path)
+    broker.start(print)
+    assert broker.stop(signal.SIGTERM, print)
+    assert (tmp_path / "data" / "flushed").exists()
+
+
+def test_a_broker_that_ignores_sigterm_is_killed(proxy, tmp_path, monkeypatch):
+    monkeypatch.setattr(starting, "STOP_TIMEOUT_S", 0)
+    broker = starting.StartedBroker(f"trap '' TERM; {proxy}", Address(*free_ports(1)), tmp_path)
+    broker.start(print)
+    assert (broker.stop(signal.SIGTERM, print), broker.exit) == (False, "dies of SIGKILL")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_the_broker_ends_with_the_command(tmp_path, number):
+    (port,) = free_ports(1)
+    with started(tmp_path, f"127.0.0.1:{port}", "--start", KBROKER, TMPDIR=str(tmp_path)) as running:
+        until(lambda: is_listening(port))
+        running.process.send_signal(number)
+        running.ended()
+    until(lambda: not is_listening(port))
+
+
+def test_a_broker_that_does_not_start_again_is_one_cause(proxy, tmp_path):
+    command = f"mkdir {{data}}/lock && {proxy}"
+    ended = compat(tmp_path, "", "--start", command, "--area=restarts")
+    (finding,) = ended.report["findings"]
+    assert "does not start again after SIGTERM" in finding["example"]["failure"]
+    assert (ended.status, ended.report["left_behind"]) == (1, [])
+
+
+@pytest.mark.full
+def test_a_broker_that_keeps_its_data_passes_every_test_of_restarts(tmp_path):
+    ended = compat(tmp_path, "", "--start", KBROKER, "--area=restarts")
+    assert (ended.status, set(ended.outcomes().values())) == (0, {("equal", "")})
+
+
+@pytest.mark.full
+def test_a_broker_that_keeps_nothing_is_one_cause(tmp_path):
+    words = "--start", f"{KBROKER}/$$", "--area=restarts", "--request-timeout=10"
+    ended = compat(tmp_path, "", *words)
+    assert ended.different == [f"{KEEPS_DATA}[SIGTERM]", f"{KEEPS_DATA}[SIGKILL]"]
+    assert (len(ended.report["findings"]), ended.report["totals"]["equal"]) == (1, 0)
