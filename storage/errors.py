@@ -208,6 +208,10 @@ class LogDirLocked(StorageError):
         self.log_dir = log_dir
 
 
+class UnsafeName(StorageError, ValueError):
+    """A name from stored data or from another node must not become part of a path."""
+
+
 class CaseCollision(StorageError):
     """Two partitions would share a directory on a file system that ignores case."""
 

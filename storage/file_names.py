@@ -3,12 +3,16 @@
 `topic-3` is a partition's directory. `topic-3.<32 hex>-delete` waits to be removed, `-stray`
 belongs to a partition that this broker no longer hosts, `-future` is a copy on its way between log
 directories (Kafka's LocalLog and LogFileUtils).
+
+Stored data and other nodes are not trusted: their names become paths only through `checked_name`.
 """
 
 from __future__ import annotations
 
 import re
 from typing import NamedTuple
+
+from .errors import UnsafeName
 
 LOG = ".log"
 OFFSET_INDEX = ".index"
@@ -61,14 +65,25 @@ def parse_partition_dir(name: str) -> PartitionDir | None:
     return None if match is None else PartitionDir(match[1], int(match[2]), mark)
 
 
+def checked_name(name: str) -> str:
+    """Return a name that stays within its directory on every system, or raise UnsafeName."""
+    if name in ("", ".", "..") or "/" in name or "\\" in name or "\0" in name:
+        raise UnsafeName(f"{name!r:.300} is not a plain file name")
+    return name
+
+
 def partition_dir(topic: str, partition: int) -> str:
-    return f"{topic}-{partition}"
+    """Build the name of a partition's directory. Raises UnsafeName."""
+    return checked_name(f"{topic}-{partition}")
 
 
 def marked_dir(topic: str, partition: int, unique: bytes, mark: str) -> str:
-    """Build a directory name with `mark` and 16 random bytes, shortening a long topic."""
+    """Build a directory name with `mark` and 16 random bytes, shortening a long topic.
+
+    Raises UnsafeName.
+    """
     suffix = f"-{partition}.{unique.hex()}{mark}"
-    return topic[: _NAME_BYTES_MAX - len(suffix)] + suffix
+    return checked_name(topic[: _NAME_BYTES_MAX - len(suffix)] + suffix)
 
 
 def file_name(offset: int, suffix: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import logging
 import os
+import secrets
 import sys
 from typing import TYPE_CHECKING
 
@@ -13,7 +14,7 @@ import trio
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
-from kbroker.common.text import printable_lines
+from kbroker.common.text import printable, printable_lines
 from kbroker.config import ConfigError
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.hosting import open_hub
@@ -21,16 +22,18 @@ from kbroker.harness.control.kept.archive import extract_archive
 from kbroker.harness.control.kept.opening import opened
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import HOST
+from kbroker.local.preparation import broker_process
 from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.local.temporary import make_temporary_directory
 from kbroker.services.registry import require_registry
 from kbroker.services.web import require_extra
 from kbroker.system.processes import STOP_SIGNALS, hang_up_signals
-from kbroker.system.tuning import end_start, tuned_for_a_broker
+from kbroker.system.tuning import end_start
 
 from .shared.hosting.hosted import Hosted
 from .shared.options.http_options import add_console_address, listen_address, with_host_variables
 from .shared.options.local import add_log_level, chosen_level, start_logging
+from .shared.streams.standard_streams import OutputError
 
 if TYPE_CHECKING:
     from kbroker.harness.control.kept.archive import Manifest
@@ -54,19 +57,42 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace) -> int:
     require_extra("kbroker open")
     listen_address(arguments.listen, "--listen")
-    start_logging(chosen_level(arguments.log_level, logging.ERROR))
+    start_logging(chosen_level(arguments.log_level, logging.ERROR), _PrintableFormatter)
     directory = make_temporary_directory()
     try:
         manifest = extract_archive(arguments.file, directory.path)
         title = f"{manifest.test or 'A test'} failed at {manifest.time:%Y-%m-%d %H:%M:%S} UTC."
         print(printable_lines(f"{title}\n{manifest.report}".rstrip()), file=sys.stderr, flush=True)
-        with tuned_for_a_broker():
+        with broker_process():
             trio.run(_serve, _services(arguments, manifest), manifest, directory.path)
-    except (BrokerStopped, ClientError, ConfigError, ControlError) as error:
-        raise UserError(f"{arguments.file}: {error}") from error
+    except (OutputError, BrokenPipeError):
+        raise
+    except Exception as error:  # edited data can break any invariant of a broker
+        logging.getLogger("kbroker").info("cannot show the file", exc_info=error)
+        raise UserError(printable(_refusal(arguments.file, error))) from error
     finally:
         directory.remove()
     return 0
+
+
+class _PrintableFormatter(logging.Formatter):
+    """Escapes terminal codes, because the brokers' messages quote the file."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        return printable_lines(super().format(record))
+
+
+def _refusal(file: str, error: Exception) -> str:
+    while isinstance(error, ExceptionGroup):
+        error = error.exceptions[0]
+    if isinstance(error, BrokerStopped | ClientError | ConfigError | ControlError):
+        return f"{file}: {error}"
+    if isinstance(error, UserError):
+        return str(error)
+    return (
+        f"{file} is damaged, or kbroker has a bug: {error!r:.500}. "
+        "--log-level INFO shows the traceback."
+    )
 
 
 def _services(arguments: argparse.Namespace, manifest: Manifest) -> Hosted:
@@ -78,7 +104,8 @@ def _services(arguments: argparse.Namespace, manifest: Manifest) -> Hosted:
         console=arguments.listen,
         registry=f"{HOST}:0" if manifest.has_registry else None,
     )
-    return Hosted(options, {})
+    # Only the console knows this login, so nobody reads the schemas without its token.
+    return Hosted(options, {}, registry_login=f"console:{secrets.token_hex(16)}".encode())
 
 
 async def _serve(services: Hosted, manifest: Manifest, directory: str) -> None:

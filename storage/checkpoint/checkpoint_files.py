@@ -18,6 +18,7 @@ import re
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from kbroker.storage.errors import CorruptFile
+from kbroker.storage.file_names import checked_name
 
 from .java_properties import MalformedEscape
 from .java_properties import parse as parse_properties
@@ -101,7 +102,7 @@ def _encode_entries(lines: list[str]) -> bytes:
 
 def _parse_offset(line: str) -> tuple[Partition, int]:
     topic, partition, offset = _SPACES.split(line)
-    return (topic, int(partition)), int(offset)
+    return (checked_name(topic), int(partition)), int(offset)
 
 
 def read_offsets(disk: Disk, path: str) -> dict[Partition, int]:

@@ -194,7 +194,7 @@ class LogDir:
 
         `is_copy` means that other brokers have replicas too, from which this one may have diverged.
         A directory of the same name that belongs to another topic id is set aside, not deleted.
-        Raises DiskError, CorruptFile or CaseCollision.
+        Raises DiskError, CorruptFile, CaseCollision or UnsafeName.
         """
         key = (topic, partition)
         assert key not in self.logs.opened, f"{key} is open already"

@@ -143,8 +143,8 @@ async def decode_all_stored(
 class Decoder:
     """Decodes and encodes with the schemas of the registry at a URL."""
 
-    def __init__(self, url: str) -> None:
-        """Use the login in `url`, or else the configured one. Raises UserError."""
+    def __init__(self, url: str, login: bytes | None = None) -> None:
+        """Use the login in `url`, or else `login`, or else the configured one. Raises UserError."""
         wrong = UserError("The registry's URL must be http[s]://[USER:PASSWORD@]HOST[:PORT].")
         try:
             parts = urlsplit(url)
@@ -157,7 +157,7 @@ class Decoder:
             raise wrong
         given, _, address = parts.netloc.rpartition("@")
         self._url = parts._replace(netloc=address)  # messages show it
-        login = unquote_to_bytes(given) or configured_login()
+        login = unquote_to_bytes(given) or login or configured_login()
         self._headers = {"Authorization": f"Basic {basic_credentials(login)}"} if login else {}
         self._sources = SizedCache(self._fetch, FETCHED_BYTES_MAX)
 

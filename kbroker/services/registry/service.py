@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 
 
 class RegistryService:
-    def __init__(self) -> None:
-        """Read the registry's settings from the environment. Raises UserError."""
-        self.login = configured_login()
+    def __init__(self, login: bytes | None = None) -> None:
+        """Read the settings from the environment, except a given `login`. Raises UserError."""
+        self.login = login or configured_login()
         self._validates = validates_new_schemas()
 
     def attach(self, hub: Hub, hosts: Hosts) -> ASGIApp:

@@ -419,3 +419,22 @@ def test_a_formatted_directory_with_new_parents_survives_a_power_loss():
     open_log_dir(disk, "/a/b/data", rng=Random(1), now_ms=NOW_MS).format(META)
     lose_all_unsynced(disk)
     assert open_log_dir(disk, "/a/b/data", rng=Random(1), now_ms=NOW_MS).meta == META
+
+
+@pytest.mark.parametrize("topic", ["../t", "..\\t", "t\0"])
+def test_a_topic_that_is_a_path_gets_no_directory(topic: str) -> None:
+    log_dir = start(new_disk())
+    for open_one in (log_dir.open_log, log_dir.open_future):
+        with pytest.raises(ValueError, match="not a plain file name"):
+            open_one(topic, 0, PAIRS, now_ms=NOW_MS, topic_id=ID)
+
+
+def test_a_checkpoint_with_a_path_for_a_topic_is_ignored_with_a_warning(caplog) -> None:
+    disk = new_disk()
+    log_dir = start(disk)
+    log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID)
+    log_dir.close()
+    disk.write_file_atomic(f"/data/{RECOVERY_POINT_CHECKPOINT}", b"0\n2\n../a 0 0\n../A 0 0\n")
+    named = {key for each in start(disk).checkpoints.partitions() for key in each}
+    assert named <= {("t", 0)}
+    assert "malformed line in a checkpoint: '../a 0 0'" in caplog.text

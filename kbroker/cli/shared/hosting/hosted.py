@@ -57,13 +57,20 @@ class EndedCommand(NamedTuple):
 class Hosted:
     """The hub and the HTTP services that `Companions` runs if an option asks for them."""
 
-    def __init__(self, arguments: argparse.Namespace, environment: dict[str, str]) -> None:
+    def __init__(
+        self,
+        arguments: argparse.Namespace,
+        environment: dict[str, str],
+        registry_login: bytes | None = None,
+    ) -> None:
         """Read the seed. Raises UserError.
 
-        The services add their variables to `environment` once they are bound.
+        The services add their variables to `environment` once they are bound. `registry_login`
+        replaces the login that the user has configured.
         """
         self._arguments = arguments
         self._environment = environment
+        self._registry_login = registry_login
         self._seed = read_seed(arguments.seed, None if arguments.registry is None else encode_seed)
         self._started = trio.Event()
         self._registry: Request | None = None
@@ -111,7 +118,7 @@ class Hosted:
         from kbroker.services.registry.login import LOGIN_VARIABLE
         from kbroker.services.registry.service import RegistryService
 
-        registry = RegistryService()
+        registry = RegistryService(self._registry_login)
         server = self._bind(stack, "registry")
         is_open = registry.login is None and not server.hosts.is_local
         if is_open and is_secure:
@@ -126,7 +133,7 @@ class Hosted:
                 *(server.url, LOGIN_VARIABLE),
             )
         self._environment[REGISTRY_URL_VARIABLE] = server.url
-        self._registry = Decoder(server.url).request
+        self._registry = Decoder(server.url, registry.login).request
         return [(server, lambda hub: registry.attach(hub, server.hosts))]
 
     def _bind_console(self, stack: ExitStack) -> Services:

@@ -55,8 +55,10 @@ def start_cluster_logging(option: str | None) -> dict[str, str]:
     return {} if option is None else {LEVEL_VARIABLE: option}
 
 
-def start_logging(level: int) -> None:
-    logging.basicConfig(stream=sys.stderr, level=level, format=_FORMAT)
+def start_logging(level: int, formatter: type[logging.Formatter] = logging.Formatter) -> None:
+    handler = logging.StreamHandler(sys.stderr)
+    handler.setFormatter(formatter(_FORMAT))
+    logging.basicConfig(level=level, handlers=[handler])
 
 
 def add_broker_options(parser: argparse.ArgumentParser) -> None:

@@ -97,6 +97,8 @@ class Agent(Calls):
     `Calls` documents the methods that the hub calls.
     """
 
+    _disk_class: type[ControlledDisk] = ControlledDisk
+
     def __init__(
         self,
         settings: BrokerSettings,
@@ -117,7 +119,7 @@ class Agent(Calls):
         # The hub is told at once, because this process may be killed.
         self._failures = Failures(lambda failure: self._notify("failed", **failure._asdict()))
         is_temporary = is_temporary or is_all_temporary(settings.config, settings.data_dir)
-        self._disk = ControlledDisk(is_temporary=is_temporary)
+        self._disk = self._disk_class(is_temporary=is_temporary)
         self._network = ControlledNetwork(network or socket_network(settings.config))
         self._clock = clock
         self._tap = Tap(self._network, call_hub)

@@ -1,6 +1,7 @@
 """The file of a failed test: a zip of MANIFEST and of NODE/LOG_DIR_NUMBER/PATH. All calls block.
 
-It is one file, because CI artifacts lose modes, links and empty directories.
+It is one file, because CI artifacts lose modes, links and empty directories. Anybody may have
+written it, so all its names and sizes are checked before the first entry is extracted.
 """
 
 from __future__ import annotations
@@ -13,11 +14,12 @@ import zlib
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final, NamedTuple
-from zipfile import ZIP_DEFLATED, BadZipFile, ZipFile
+from zipfile import ZIP_DEFLATED, ZIP_STORED, BadZipFile, ZipFile
 
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.agent.kept_keys import kept_keys
 from kbroker.local.private_files import write_private
+from kbroker.storage.file_names import checked_name
 from kbroker.system.files import native_path
 
 if TYPE_CHECKING:
@@ -29,7 +31,12 @@ SUFFIX: Final = ".kbroker"
 KEPT_MAX: Final = 20  # files in a directory
 BYTES_MAX: Final = 1 << 30  # of all nodes together, before compression
 NAME_CHARACTERS_MAX: Final = 60
-# zipfile raises RuntimeError for an entry that is encrypted, or has an unknown compression.
+ENTRIES_MAX: Final = 500_000
+MANIFEST_BYTES_MAX: Final = 16 << 20
+NODES_MAX: Final = 100
+LOG_DIRS_MAX: Final = 100  # of one node
+_DEPTH_MAX: Final = 4  # node, log directory, partition, file
+# zipfile raises RuntimeError for an entry that is encrypted.
 _DAMAGED_ZIP: Final = (BadZipFile, zlib.error, EOFError, RuntimeError)
 _DAMAGE: Final = (*_DAMAGED_ZIP, LookupError, ValueError, TypeError, OverflowError)
 _TIME_MS_MAX: Final = 1 << 44  # the year 2527, which every system can format
@@ -79,11 +86,10 @@ def extract_archive(path: str, directory: str) -> Manifest:
         if os.path.isdir(path):
             raise UserError(f"{path} is a directory. Name one of its {SUFFIX} files.")
         with ZipFile(path) as archive:
-            # A replica that was behind has grown to its leader's size since the limit was applied.
-            if sum(each.file_size for each in archive.infolist()) > 2 * BYTES_MAX:
-                raise ValueError("it is too large")
+            _check_sizes(archive)
             manifest = _read_manifest(archive)
-            archive.extractall(native_path(directory))  # which writes nothing outside it
+            _check_names(archive, manifest)
+            archive.extractall(native_path(directory))  # which creates no links and sets no modes
             return manifest
     except FileNotFoundError:
         raise UserError(f"There is no {path}. Only the newest {KEPT_MAX} files are kept.") from None
@@ -95,6 +101,29 @@ def extract_archive(path: str, directory: str) -> Manifest:
         ) from error
 
 
+def _check_sizes(archive: ZipFile) -> None:
+    """Raise ValueError if extracting the archive could take too much disk space or memory."""
+    entries = archive.infolist()
+    if len(entries) > ENTRIES_MAX:
+        raise ValueError(f"it has more than {ENTRIES_MAX:,} entries")
+    # A replica that was behind has grown to its leader's size since the limit was applied.
+    if sum(each.file_size for each in entries) > 2 * BYTES_MAX:
+        raise ValueError("it is too large")
+    # zipfile expands bzip2 and LZMA in memory without a limit, whatever size an entry declares.
+    if any(each.compress_type not in (ZIP_STORED, ZIP_DEFLATED) for each in entries):
+        raise ValueError("it uses a compression other than deflate")
+
+
+def _check_names(archive: ZipFile, manifest: Manifest) -> None:
+    """Raise ValueError for an entry that is neither the manifest nor part of a node's data."""
+    nodes = {str(each.id) for each in manifest.nodes}
+    for name in archive.namelist():
+        parts = list(map(checked_name, name.removesuffix("/").split("/")))
+        is_data = parts[0] in nodes and len(parts) <= _DEPTH_MAX
+        if not is_data and name != MANIFEST:
+            raise ValueError(f"its entry {name!r:.300} is not part of a node's data")
+
+
 def _read_manifest(archive: ZipFile) -> Manifest:
     """Read the manifest and check that its nodes have files. Raises UserError and _DAMAGE."""
     names, path = archive.namelist(), archive.filename
@@ -102,7 +131,10 @@ def _read_manifest(archive: ZipFile) -> Manifest:
         if any(each.endswith(SUFFIX) for each in names):  # as a CI artifact is downloaded
             raise UserError(f"{path} contains {SUFFIX} files. Unzip it, and open one of them.")
         raise ValueError(f"it has no {MANIFEST}")
-    fields = json.loads(archive.read(MANIFEST))
+    if archive.getinfo(MANIFEST).file_size > MANIFEST_BYTES_MAX:
+        raise ValueError(f"its {MANIFEST} is too large")
+    with archive.open(MANIFEST) as file:
+        fields = json.loads(file.read(MANIFEST_BYTES_MAX))  # the declared size may be false
     if fields["format"] != FORMAT:
         raise UserError(f"{path} was written by a newer kbroker. Open it with that one.")
     nodes = [
@@ -111,6 +143,10 @@ def _read_manifest(archive: ZipFile) -> Manifest:
     ]
     if not 0 < len(nodes) == len({each.id for each in nodes}):
         raise ValueError("it lists no node, or one twice")
+    if len(nodes) > NODES_MAX:
+        raise ValueError(f"it lists more than {NODES_MAX} nodes")
+    if not all(0 < len(each.log_dirs) <= LOG_DIRS_MAX for each in nodes):
+        raise ValueError(f"a node has no log directory, or more than {LOG_DIRS_MAX}")
     # The nodes would format new directories, and the console would show an empty cluster.
     if not any(f"{each.id}/{each.metadata_dir}/meta.properties" in names for each in nodes):
         raise ValueError("the files of its nodes are missing")

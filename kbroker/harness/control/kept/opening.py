@@ -21,6 +21,7 @@ from kbroker.harness.control.operations.waits import for_isr
 from kbroker.harness.control.polling import SETTLE_S
 from kbroker.local.cluster.layout import fixed_ports, node_keys
 
+from .disk import UnreservedDisk
 from .network import PrivateNetwork
 
 if TYPE_CHECKING:
@@ -94,6 +95,8 @@ class _EarlierClock:
 
 
 class _Agent(Agent):
+    _disk_class = UnreservedDisk
+
     def _on_assembled(self, parts: Parts) -> None:
         parts.groups.get().runtime.has_timers = False
         parts.transactions.get().runtime.has_timers = False
