@@ -38,7 +38,7 @@ def topic(number: int) -> TopicRecord:
 
 def partition(number: int, leader: int = 1) -> PartitionRecord:
     return PartitionRecord(
-        topic_id=topic(number).topic_id, replicas=[1, 2], isr=[1, 2], leader=leader
+        partition_id=0, topic_id=topic(number).topic_id, replicas=[1, 2], isr=[1, 2], leader=leader
     )
 
 

@@ -235,7 +235,7 @@ async def test_an_unfinished_metadata_transaction_is_aborted_on_restart() -> Non
         active.write(
             [
                 BeginTransactionRecord(name="of one who died"),
-                TopicRecord(name="half made", topic_id=b"t" * 16),
+                TopicRecord(name="half-made", topic_id=b"t" * 16),
             ]
         )
         await controller._applier.wait_applied(controller._driver.end_offset - 1)
