@@ -19,6 +19,10 @@ NAME_LENGTH_MAX: Final = 249
 _LEGAL: Final = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-")
 
 
+class InvalidStoredName(ValueError):
+    """A metadata record names a topic or partition that no controller would create."""
+
+
 def invalid_topic_name(name: str) -> str | None:
     """Return Kafka's error message for an invalid topic name, or None if it is valid."""
     if not name:

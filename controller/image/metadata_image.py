@@ -126,8 +126,8 @@ class MetadataImage:
 
         Records of a metadata transaction are held until it ends, and discarded if it is aborted
         (KIP-868). Raises AssertionError or KeyError if the record is inconsistent with earlier
-        ones, UnsupportedLevel if it sets an unsupported feature level, and UnsafeName if it creates
-        an invalid topic or partition.
+        ones, UnsupportedLevel if it sets an unsupported feature level, and InvalidStoredName if it
+        creates an invalid topic or partition.
         """
         if delta is None:
             delta = ImageDelta()

@@ -2,7 +2,7 @@
 
 The functions accept every record of a log that Kafka or kbroker wrote. A record that contradicts
 what came before it is a broken invariant. A topic or partition that no controller would create
-raises UnsafeName, before a broker can name a directory after it.
+raises InvalidStoredName, before a broker can name a directory after it.
 
 This module and `metadata_image.py` import each other because `MetadataImage.replay` calls these
 functions, and they name the image as the type of their argument.
@@ -13,8 +13,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.controller.features import KRAFT_VERSION
-from kbroker.controller.topic_names import invalid_topic_name
-from kbroker.storage.errors import UnsafeName
+from kbroker.controller.topic_names import InvalidStoredName, invalid_topic_name
 from kbroker.wire.codes import ResourceType
 
 from .parts import (
@@ -79,7 +78,7 @@ NO_LEADER_CHANGE: Final = -2
 
 def topic(image: MetadataImage, record: TopicRecord, delta: ImageDelta) -> None:
     if invalid_topic_name(record.name):
-        raise UnsafeName(f"the metadata log has the invalid topic name {record.name!r:.300}")
+        raise InvalidStoredName(f"the metadata log has the invalid topic name {record.name!r:.300}")
     assert record.name not in image.topics, f"topic {record.name} exists"
     assert record.topic_id not in image.topics_by_id, f"topic id of {record.name} exists"
     made = TopicImage(record.name, record.topic_id)
@@ -109,7 +108,7 @@ def remove_topic(image: MetadataImage, record: RemoveTopicRecord, delta: ImageDe
 def partition(image: MetadataImage, record: PartitionRecord, delta: ImageDelta) -> None:
     of = image.topics_by_id[record.topic_id]
     if record.partition_id < 0:  # partition -1 of `a` would take the directory of 1 of `a-`
-        raise UnsafeName(
+        raise InvalidStoredName(
             f"the metadata log has the invalid partition {record.partition_id} of {of.name}"
         )
     old = of.partitions.get(record.partition_id)

@@ -29,6 +29,7 @@ from kbroker.config.checks.roles import BROKER, meets_others
 from kbroker.config.parsers.listeners import secure_listeners
 from kbroker.config.unknown_keys import check_names, notice
 from kbroker.controller.features import UnsupportedLevel
+from kbroker.controller.topic_names import InvalidStoredName
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import (
     CorruptBatch,
@@ -116,7 +117,7 @@ class Broker:
                     raise each from None
                 if isinstance(each, StorageError):
                     raise StartupError(_start_sentence(each)) from each
-                if isinstance(each, UnsupportedLevel):
+                if isinstance(each, UnsupportedLevel | InvalidStoredName):
                     raise StartupError(f"{each}.") from each
                 if isinstance(each, RequestError) and each.code is ErrorCode.KAFKA_STORAGE_ERROR:
                     raise StartupError(f"the controller cannot write: {each}.") from each
@@ -142,7 +143,7 @@ class Broker:
                 if isinstance(each, StorageError):
                     # The metadata log or the last log directory has failed.
                     raise BrokerStopped(_sentence(each)) from each
-                if isinstance(each, DirectoryNotTold):
+                if isinstance(each, DirectoryNotTold | InvalidStoredName):
                     raise BrokerStopped(f"{each}.") from each
             raise
 
