@@ -10,6 +10,7 @@ import pytest
 
 from kbroker.compat.raw import RawClient
 from kbroker.compat.reports.areas import area_of_test
+from kbroker.compat.reports.history import History
 from kbroker.compat.reports.results import (
     NULL_OR_EMPTY,
     OTHER_VALUES,
@@ -119,14 +120,15 @@ class Observer:
             failure="\n".join([failure.exconly()[:TEXT_CHARACTERS_MAX], "", *calls]),
             place=f"{failure.typename} {place}",
             is_preparation=is_preparation,
-            before=tuple(_history()),
+            before=History(_history()).before(exchange.get("request")),
             **exchange,
         )
 
 
 def _history() -> Iterator[Exchange]:
-    """Yield the raw requests of the running test, with their responses."""
-    for request, version, response in list(RawClient.history):
+    """Yield the raw requests of the running test before the last, with their responses."""
+    earlier = list(RawClient.history)
+    for request, version, response in earlier[:-1] if RawClient.latest in earlier[-1:] else earlier:
         api = API_TABLE[request.API_KEY or 0].name
         yield Exchange(api, version, tree_of(request, version), tree_of(response, version))
 

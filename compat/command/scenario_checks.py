@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from dataclasses import dataclass
-from itertools import takewhile
+from dataclasses import dataclass, replace
+from itertools import compress, takewhile
 from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import ABSENT, CLOSED, FRAMES, NOTE, SILENT
 from kbroker.compat.differential.peer import NOT_SENT, Entry, NoAnswer, names_version
 from kbroker.compat.differential.run import KEYS, numbered, paired
 from kbroker.compat.reports.areas import area_of_api
-from kbroker.compat.reports.results import Check, Difference, Field, Outcome
+from kbroker.compat.reports.history import READS, History
+from kbroker.compat.reports.results import Check, Difference, Exchange, Field, Outcome
 from kbroker.compat.served import NotServed
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import UnsupportedFieldError
@@ -31,7 +32,6 @@ if TYPE_CHECKING:
 
 # Scenarios that go through all APIs, and in which one API does not build on another.
 INDEPENDENT = re.compile(r"(boundaries|twice|frames)\.")
-READS = re.compile(r"Fetch|List|Metadata|OffsetF|Find|ApiVersions|Read|Sasl|.*Describe|note")
 # Errors in place of which other versions of an API have another error, or none.
 DEPEND_ON_THE_VERSION = re.compile(
     r"_TOPIC_ID|GROUP_ID_NOT_FOUND|MEMBER_ID_REQUIRED|PRODUCER_FENCED|TRANSACTION_ABORTABLE"
@@ -72,6 +72,7 @@ def scenario_checks(
     theirs, ours = numbered(recorded.transcript), numbered(observed.transcript if observed else [])
     compared = paired(recorded, observed) if observed else {}
     differences = dict(_differences(ours, compared))
+    differences |= _explained(differences, observed) if observed and differences else ()
     stop = _why_not_reached(scenario, offer, observed, reason, list(differences.values()))
     is_other_node = observed is not None and observed.names.node_id != recorded.names.node_id
     # Why an earlier write took effect only on Kafka, through no fault of the broker.
@@ -192,7 +193,7 @@ def _why_not_reached(
         failure=observed.end,
         place=f"{kind} in {observed.end.rpartition('(')[2].rstrip(')')}",
         is_preparation=True,
-        after=_named(earlier) if earlier else "",
+        after=earlier.label if earlier else "",
     )
     return verdict("", stopped or f"a preparation failed at {last.api or 'its start'}", failed)
 
@@ -215,14 +216,9 @@ def _fails(difference: Difference) -> bool:
     return any(not one.path or one.path.endswith("error_code") for one in difference.fields)
 
 
-def _named(difference: Difference) -> str:
-    return f"{difference.api} at “{difference.step}”"
-
-
 def _differences(
     entries: Mapping[Key, Entry], compared: Mapping[Key, tuple[Tree, Tree]]
 ) -> Iterator[tuple[Key, Difference]]:
-    after = ""
     for key, (expected, answer) in zip(compared, renumbered(compared.values()), strict=True):
         actual, fields = differing_fields(expected, answer)
         if not fields:
@@ -236,11 +232,29 @@ def _differences(
             expected=expected,
             actual=actual,
             fields=fields,
-            after=after,
         )
         yield key, difference
-        if not READS.match(entry.api) and any(map(_parts_the_states, fields)):
-            after = _named(difference)
+
+
+def _explained(
+    differences: Mapping[Key, Difference], observed: Observations
+) -> Iterator[tuple[Key, Difference]]:
+    """Give each difference its preparation, and the last write of it that went otherwise."""
+    history = History()
+    parted: dict[str, set[str]] = {}  # what each such write changes, by its label
+    previous: tuple[Exchange, ...] = ()
+    for key, entry in numbered(observed.history or observed.transcript).items():
+        if found := differences.get(key):
+            # A derived value has no request, so the one that it comes from stands in.
+            source = previous if entry.api == NOTE else ()
+            request = source[0].request if source else entry.request
+            *_, after = "", *compress(parted, history.seen_by(request, parted.values()))
+            yield key, replace(found, after=after, before=history.before(request) + source)
+            if _has_other_effect(found) and not READS.match(entry.api):
+                parted[found.label] = history.changed_by(request)
+        if entry.api != NOTE:
+            previous = (Exchange(entry.api, entry.sent_version, entry.request, entry.answer),)
+            history.add(*previous)
 
 
 def _parts_the_states(field: Field) -> bool:

@@ -195,7 +195,7 @@ def cells(report: Report) -> dict[tuple[str, int], Cell]:
 
 def as_html(report: Report) -> str:
     """Format the report as a self-contained HTML page. Intended differences show as accepted."""
-    checks, intended = [], Baseline()
+    checks, intended = [], {}
     for one in report.partings:
         difference = results.Difference(
             step=one.step,
@@ -212,7 +212,7 @@ def as_html(report: Report) -> str:
         unexplained = {key for (key, _), (_, choice) in keyed if choice is None}
         for (key, _), (_, choice) in keyed:
             if choice and key not in unexplained:
-                intended.reasons[key] = REASONS[choice.name]
+                intended[key] = REASONS[choice.name]
     steps = {key: (cell.steps, cell.style) for key, cell in cells(report).items()}
     failed = Counter(d.scenario for d in report.differences)
     scenarios = [
@@ -224,7 +224,7 @@ def as_html(report: Report) -> str:
         f"{_totals(report)}; {len(report.chosen)} more fields differ by choice.",
         not (report.differences or report.lacking),
         _not_compared(report),
-        findings=described(findings_of(checks, intended), ()),
+        findings=described(findings_of(checks, Baseline.exactly(intended)), (), {}),
         appendix=[
             by_version("Steps by API and version", steps),
             Table("Scenarios", ["scenario", "steps", "fields not explained"], scenarios),

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from .baseline import Baseline, BaselineError, read_baseline
 from .document import document_of
 from .page import as_html, as_markdown
+from .renewing import renewed
 from .text import as_junit, as_summary
 
 if TYPE_CHECKING:
@@ -62,8 +63,9 @@ def _renew(path: Path, run: Run, baseline: Baseline | None) -> str | None:
         old = read_baseline(path) if path.is_file() and path.stat().st_size else Baseline()
     except BaselineError as error:
         return f"{error}; it is left as it is"
-    known = Baseline((baseline.reasons if baseline else {}) | old.reasons)
-    return _write(path, known.renewed(run.checks).text())
+    both = [*(baseline.entries if baseline else ()), *old.entries]
+    known = Baseline(list({(one.steps, one.fields): one for one in both}.values()))
+    return _write(path, renewed(known, run.checks).text())
 
 
 def _write(path: Path, text: str) -> str | None:

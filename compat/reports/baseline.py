@@ -7,30 +7,37 @@ fields are named without anything that changes between runs.
 from __future__ import annotations
 
 import codecs
+import glob
 import json
 import re
 import tomllib
-from dataclasses import dataclass, field
+from collections import defaultdict
+from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
+from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any
 
 from kbroker.common.text import printable
 from kbroker.compat.compare import ABSENT
 
+from .areas import AREAS
 from .impact import WORDING, is_error, leaf, outcome_of
 from .results import ORDER, Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
     from pathlib import Path
 
     from kbroker.compat.tree import Tree
 
     from .results import Check, Difference, Field
 
-FORMAT = 1
+FORMAT = 2  # format 1 has no patterns
+WILDCARD, STAR = re.compile(r"(?<!\\)\*"), r"\*"
+LINE_CHARACTERS_MAX = 120
 HEADER = """\
 # Accepted differences from Apache Kafka, for `kbroker compat --baseline FILE`.
-# Each entry accepts its fields in its steps. `--write-baseline` keeps the reasons.
+# Each entry accepts its fields in its steps, and * is any text. `--write-baseline` keeps reasons.
 """
 PREPARATION = "(preparation)"
 # Values of these fields change between runs.
@@ -43,47 +50,136 @@ class BaselineError(Exception):
     """A baseline file is missing or invalid. The message names the file and the fix."""
 
 
+@dataclass(frozen=True)
+class Accepted:
+    """An entry, which accepts each of its fields in each of its steps. Both are patterns."""
+
+    fields: tuple[str, ...]
+    steps: tuple[str, ...]
+    reason: str = ""
+    cause: str = ""  # the title of the finding for which it was written
+    unsteady: bool = False  # it differs only in some runs, so it is never dropped
+
+
 @dataclass
 class Baseline:
-    """The accepted differences: the reason for each field of each step."""
+    entries: Sequence[Accepted] = ()
 
-    reasons: dict[tuple[str, str], str] = field(default_factory=dict)
+    @classmethod
+    def exactly(cls, reasons: Mapping[tuple[str, str], str]) -> Baseline:
+        """Return a baseline that accepts only these (step, field) pairs."""
+        fields = defaultdict(list)
+        for (step, name), reason in sorted(reasons.items()):
+            fields[reason, literal(step)].append(literal(name))
+        return cls([Accepted(tuple(fields[key]), key[1:], key[0]) for key in sorted(fields)])
+
+    def accepting(self, step: str, name: str) -> list[Accepted]:
+        """Return the entries that accept a field of a step."""
+        return [entry for entry, _, _ in self._matches(step, name)]
 
     def gone(self, checks: Sequence[Check]) -> list[tuple[str, str]]:
         """Return the accepted (step, field) pairs that the run compared and found equal."""
-        found = set(keys_of(checks))
-        judged = {c.id: c for c in checks if c.outcome in (Outcome.EQUAL, Outcome.DIFFERENT)}
-        blocked = {_scenario(c.id) for c in checks for d in c.differences if d.is_preparation}
-        prepared = {_scenario(check_id) for check_id in judged} - blocked
+        found = set()
+        for old, new in zip(self.entries, self.pruned(checks), strict=True):
+            found |= {(s, name) for s in old.steps if s not in new.steps for name in old.fields}
+            found |= {(s, name) for name in old.fields if name not in new.fields for s in old.steps}
+        return sorted((step.replace(STAR, "*"), name.replace(STAR, "*")) for step, name in found)
 
-        def was_compared(step: str) -> bool:
-            check_id, _, name = (step, "", "") if step in judged else step.partition(": ")
-            if name == PREPARATION:
-                return check_id in prepared
-            return check_id in judged and name not in map(_line, judged[check_id].not_compared)
-
-        return sorted(key for key in self.reasons if key not in found and was_compared(key[0]))
-
-    def renewed(self, checks: Sequence[Check]) -> Baseline:
-        """Return a baseline of the run's differences. Reasons and untested entries are kept."""
-        gone = set(self.gone(checks))
-        kept = {key: reason for key, reason in self.reasons.items() if key not in gone}
-        return Baseline(dict.fromkeys(keys_of(checks), "") | kept)
+    def pruned(self, checks: Sequence[Check]) -> Iterator[Accepted]:
+        """Yield each entry without the steps and fields that the run compared and found equal."""
+        used = defaultdict(set)
+        for key in set(keys_of(checks)):
+            for entry, *patterns in self._matches(*key):
+                used[entry].update(patterns)
+        was_compared = _comparisons(checks)
+        for entry in self.entries:
+            compared = [] if entry.unsteady else list(filter(was_compared, entry.steps))
+            steps = (one for one in entry.steps if one in used[entry] or one not in compared)
+            is_open = len(compared) < len(entry.steps)
+            fields = (one for one in entry.fields if one in used[entry] or is_open)
+            yield replace(entry, steps=tuple(steps), fields=tuple(fields))
 
     def text(self) -> str:
-        """Format the file. Steps with the same fields and reason share an entry."""
-        fields: dict[tuple[str, str], list[str]] = {}
-        for (step, name), reason in sorted(self.reasons.items()):
-            fields.setdefault((step, reason), []).append(name)
-        entries: dict[tuple[str, tuple[str, ...]], list[str]] = {}
-        for (step, reason), names in fields.items():
-            entries.setdefault((reason, tuple(names)), []).append(step)
+        """Format the file. Entries that differ only in their steps become one."""
+        steps = defaultdict(list)
+        for entry in self.entries:
+            if entry.steps and entry.fields:
+                steps[replace(entry, steps=())] += entry.steps
         lines = [f"{HEADER}format = {FORMAT}"]
-        for (reason, accepted), steps in sorted(entries.items()):
-            lines += ["", "[[accepted]]", f"reason = {_quoted(reason)}"]
-            for key, values in (("fields", accepted), ("steps", steps)):
-                lines += [f"{key} = [", *(f"  {_quoted(value)}," for value in values), "]"]
+        for entry, names in steps.items():
+            lines += ["", "[[accepted]]", *[f"cause = {_quoted(entry.cause)}"] * bool(entry.cause)]
+            lines += [f"reason = {_quoted(entry.reason)}", *["unsteady = true"] * entry.unsteady]
+            lines += [*_listed("fields", entry.fields), *_listed("steps", names)]
         return "\n".join(lines) + "\n"
+
+    def _matches(self, step: str, name: str) -> Iterator[tuple[Accepted, str, str]]:
+        for pattern, entry in self._of_step(step):
+            yield from ((entry, pattern, one) for one in entry.fields if _fits(one, name))
+
+    @cached_property
+    def _of_step(self) -> Callable[[str], list[tuple[str, Accepted]]]:
+        """Index the entries, since a run and a file can each have thousands of steps."""
+        exact, patterns = defaultdict(list), []
+        for entry in self.entries:
+            for one in entry.steps:
+                (patterns if WILDCARD.search(one) else exact[one]).append((one, entry))
+
+        @cache
+        def of_step(step: str) -> list[tuple[str, Accepted]]:
+            # Older files lack the " #label" that tells steps of one name apart.
+            named = exact[literal(step)] or exact[literal(step.partition(" #")[0])]
+            return named + [one for one in patterns if _fits(one[0], step)]
+
+        return of_step
+
+
+def literal(text: str) -> str:
+    """Return the pattern that matches only this text."""
+    return text.replace("*", STAR)
+
+
+def _fits(pattern: str, text: str) -> bool:
+    return fnmatchcase(text, _as_glob(pattern))
+
+
+@cache
+def _as_glob(pattern: str) -> str:
+    return "*".join(glob.escape(part.replace(STAR, "*")) for part in WILDCARD.split(pattern))
+
+
+def _comparisons(checks: Sequence[Check]) -> Callable[[str], bool]:
+    """Return a function that tells whether the run has compared all that a step stands for."""
+    judged = {c.id: c for c in checks if c.outcome in (Outcome.EQUAL, Outcome.DIFFERENT)}
+    blocked = {_scenario(c.id) for c in checks for d in c.differences if d.is_preparation}
+    prepared = {_scenario(check_id) for check_id in judged} - blocked
+    served = [c.id for c in checks if c.outcome is not Outcome.NOT_SUPPORTED]
+
+    def was_compared(step: str) -> bool:
+        check_id, _, name = (step, "", "") if "/test_" in step else step.partition(": ")
+        if name == PREPARATION:
+            return check_id in prepared
+        ids = [check_id.replace(STAR, "*")]
+        if WILDCARD.search(check_id):
+            ids = [one for one in served if is_whole and _fits(check_id, one)]
+        return bool(ids) and all(
+            one in judged
+            and not any(_fits(name or "*", _line(s)) for s in judged[one].not_compared)
+            for one in ids
+        )
+
+    # A pattern may also stand for checks that the run did not select.
+    is_whole = {check.area for check in checks} >= AREAS.keys()
+    return was_compared
+
+
+def _listed(key: str, values: Sequence[str]) -> list[str]:
+    """Format a list, with as many values on a line as fit."""
+    lines = [f"{key} = ["]
+    for value in map(_quoted, dict.fromkeys(values)):
+        if lines[-1].endswith(", ") and len(lines[-1] + value) >= LINE_CHARACTERS_MAX:
+            lines[-1:] = [lines[-1].rstrip(), "  "]
+        lines[-1] += f"{value}, "
+    return [*lines[:-1], lines[-1].removesuffix(", ") + "]"]
 
 
 def read_baseline(path: Path) -> Baseline:
@@ -163,7 +259,7 @@ def _quoted(text: str) -> str:
 
 def _parsed(document: dict[str, Any]) -> Baseline:
     """Check a file's structure. Raises ValueError."""
-    if document.get("format") != FORMAT:
+    if document.get("format") not in (1, FORMAT):
         raise ValueError(
             f"it must start with `format = {FORMAT}`, without quotes; --write-baseline makes one"
         )
@@ -171,19 +267,27 @@ def _parsed(document: dict[str, Any]) -> Baseline:
     entries = document.get("accepted", [])
     if not (isinstance(entries, list) and all(isinstance(entry, dict) for entry in entries)):
         raise ValueError("each entry must start with [[accepted]]")
-    baseline = Baseline()
-    for number, entry in enumerate(entries, 1):
-        _refuse_unknown(entry, ("reason", "fields", "steps"), f"entry {number}")
-        reason = entry.get("reason", "")
-        if not isinstance(reason, str):
-            raise ValueError(f"the reason of entry {number} must be a string")
-        for key in ("fields", "steps"):
-            values = entry.get(key)
-            if not (isinstance(values, list) and all(isinstance(one, str) for one in values)):
-                raise ValueError(f"entry {number} needs `{key}`, a list of strings")
-        for step in entry["steps"]:
-            baseline.reasons |= {(step.strip(), name.strip()): reason for name in entry["fields"]}
-    return baseline
+    found = [_entry(one, f"entry {number}") for number, one in enumerate(entries, 1)]
+    if document["format"] == FORMAT:
+        return Baseline(found)
+    if any(one.unsteady for one in found):
+        raise ValueError(f"`unsteady` needs `format = {FORMAT}`")
+    return Baseline.exactly({(s, f): e.reason for e in found for s in e.steps for f in e.fields})
+
+
+def _entry(entry: dict[str, Any], where: str) -> Accepted:
+    _refuse_unknown(entry, ("cause", "reason", "unsteady", "fields", "steps"), where)
+    for key in ("cause", "reason"):
+        if not isinstance(entry.get(key, ""), str):
+            raise ValueError(f"the {key} of {where} must be a string")
+    if not isinstance(entry.get("unsteady", False), bool):
+        raise ValueError(f"`unsteady` of {where} must be true or false, without quotes")
+    for key in ("fields", "steps"):
+        values = entry.get(key)
+        if not (isinstance(values, list) and all(isinstance(one, str) for one in values)):
+            raise ValueError(f"{where} needs `{key}`, a list of strings")
+        entry[key] = tuple(one.strip() for one in values)
+    return Accepted(**entry)
 
 
 def _refuse_unknown(table: dict[str, Any], known: Sequence[str], where: str) -> None:

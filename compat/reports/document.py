@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import math
 import shlex
-from collections import Counter
+from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Any
 
-from kbroker.common.text import cut
+from kbroker.common.text import count_text, cut
 from kbroker.compat.compare import path_below
 
 from .areas import AREAS
@@ -15,17 +16,20 @@ from .baseline import Baseline
 from .findings import findings_of
 from .matrix import matrix_of
 from .results import WHOLE_RUN, Outcome
+from .stock_clients import APIS
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Collection, Iterator, Mapping, Sequence
 
     from kbroker.compat.tree import Tree
 
     from .findings import DifferenceGroup
+    from .grouping import Symptom
     from .results import Check, Difference, Run
 
 FORMAT = 1
 EXAMPLES_MAX = 500  # findings after these have none
+CASES_MAX = 30  # of a symptom
 FIELDS_MAX = 20  # of an example
 ENTRIES_MAX = 12  # of a list in an example, besides those that differ
 VALUES_MAX = 400  # of a request or response
@@ -54,7 +58,7 @@ def document_of(run: Run, baseline: Baseline | None) -> dict[str, Any]:
         "notes": run.notes,
         "totals": totals,
         "areas": [{"area": area, **_counts(checks)} for area, checks in areas.items() if checks],
-        "findings": described(findings, run.command),
+        "findings": described(findings, run.command, run.served),
         "no_longer_different": [{"step": step, "field": name} for step, name in gone],
         "checks": [
             {
@@ -71,7 +75,9 @@ def document_of(run: Run, baseline: Baseline | None) -> dict[str, Any]:
     }
 
 
-def described(findings: Sequence[DifferenceGroup], command: Sequence[str]) -> list[dict[str, Any]]:
+def described(
+    findings: Sequence[DifferenceGroup], command: Sequence[str], served: Mapping[int, range]
+) -> list[dict[str, Any]]:
     """Return findings as JSON data. With an empty `command`, none says how to repeat it."""
     return [
         {
@@ -79,6 +85,8 @@ def described(findings: Sequence[DifferenceGroup], command: Sequence[str]) -> li
             "severity": finding.cause.severity.label,
             "area": finding.area,
             "why": " ".join(finding.cause.why.split()),
+            **dict(zip(("failing_clients", "sent_by"), finding.clients(served), strict=True)),
+            "symptoms": list(_symptoms(finding)),
             "accepted": finding.is_accepted,
             "reasons": sorted(finding.reasons),
             "count": finding.count,
@@ -92,6 +100,36 @@ def described(findings: Sequence[DifferenceGroup], command: Sequence[str]) -> li
 
 def _repeating(command: Sequence[str], check_id: str) -> str:
     return shlex.join(command if check_id == WHOLE_RUN else [*command, "--check", check_id])
+
+
+def _symptoms(finding: DifferenceGroup) -> Iterator[dict[str, Any]]:
+    """Yield each way in which a cause shows, with its versions and some of its cases."""
+    by_title = defaultdict(list)
+    for one in finding.symptoms:
+        by_title[one.cause.title].append(one)
+    for title, alike in by_title.items():
+        cases: dict[object, Symptom] = {}
+        for one in alike:
+            cases.setdefault(one.place, one)
+        steps = [one.difference for one in alike if one.field and one.difference.api in APIS]
+        yield {
+            "title": cut(title, CHARACTERS_MAX),
+            "is_consequence": alike[0].is_secondary,
+            "versions": sorted({one.version for one in steps}),
+            "cases": [_case(one) for one in list(cases.values())[:CASES_MAX]],
+        }
+
+
+def _case(one: Symptom) -> str:
+    if one.field is None:
+        return cut(f"{one.check.id}: {one.difference.failure.splitlines()[0]}", CHARACTERS_MAX)
+    expected, actual = (
+        count_text(len(value), "item") if isinstance(value, list) else cut(json.dumps(value), 80)
+        for value in (one.field.expected, one.field.actual)
+    )
+    said = f" ({cut(one.message, 160)})" if one.message else ""
+    where = f"{one.scenario}, “{one.difference.step}”: {cut(one.field.path, 100)}"
+    return f"{where} should be {expected}{said}, and is {actual}"
 
 
 def _counts(checks: Sequence[Check]) -> dict[str, int]:
@@ -109,6 +147,11 @@ def _example(check_id: str, difference: Difference) -> dict[str, Any]:
         "api": difference.api or None,
         "version": difference.version if difference.api else None,
         "failure": cut(difference.failure, TEXT_CHARACTERS_MAX) or None,
+        "preparation": [
+            {"api": one.api, "version": one.version}
+            | {"request": _shortened(one.request), "response": _shortened(one.response)}
+            for one in difference.before
+        ],
         "request": _shortened(difference.request),
         "expected": _shortened(difference.expected, paths),
         "actual": _shortened(difference.actual, paths),

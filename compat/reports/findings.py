@@ -2,31 +2,46 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, replace
+from collections import Counter
+from dataclasses import replace
 from typing import TYPE_CHECKING
+
+from kbroker.common.text import cut
 
 from .areas import area_of_api
 from .baseline import keyed_fields
-from .impact import causes
+from .grouping import Symptom, grouped
+from .impact import Severity, causes
+from .labels import readable_text
+from .stock_clients import clients_of_test, oddity, senders
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from .baseline import Baseline
     from .impact import Cause
     from .results import Check, Difference
 
 
-@dataclass
 class DifferenceGroup:
-    """The differences with one cause. The example, in `check`, is the gravest and newest one."""
+    """The symptoms of one cause. The first is the example, which shows it most directly."""
 
-    cause: Cause
-    is_accepted: bool
-    check: Check
-    example: Difference
-    steps: dict[str, list[str]] = field(default_factory=dict)  # by check id
-    reasons: set[str] = field(default_factory=set)  # from the baseline
+    def __init__(self, symptoms: Sequence[Symptom], *, is_accepted: bool) -> None:
+        self.symptoms = sorted(symptoms, key=_weight)
+        self.is_accepted = is_accepted
+        first = self.symptoms[0]
+        self.check, self.example = first.check, first.difference
+        self.cause = replace(
+            min(self.symptoms, key=lambda one: (one.is_secondary, one.cause.severity)).cause,
+            title=first.cause.title,
+        )
+        titles = {one.cause.title for one in symptoms if not one.difference.failure}
+        if first.heading and (len(titles) > 1 or not first.cause.habit):
+            self.cause = replace(self.cause, title=first.heading)
+        self.reasons = set().union(*(one.reasons for one in symptoms))  # from the baseline
+        self.steps: dict[str, list[str]] = {}  # by check id
+        for one in {one.number: one for one in symptoms}.values():
+            self.steps.setdefault(one.check.id, []).append(one.difference.step)
 
     @property
     def area(self) -> str:
@@ -37,50 +52,72 @@ class DifferenceGroup:
     def count(self) -> int:
         return sum(map(len, self.steps.values()))
 
+    def clients(self, served: Mapping[int, range]) -> tuple[list[str], list[str]]:
+        """Return the clients that are known to fail, and those that send such a request."""
+        grave = [one for one in self.symptoms if one.cause.severity < Severity.DETAIL]
+        failing = {c for one in grave for c in one.cause.clients or clients_of_test(one.check.id)}
+        sent = [one for one in grave if not (one.odd or one.is_secondary or one.cause.clients)]
+        requests = {(one.difference.api, one.difference.version) for one in sent}
+        return sorted(failing), senders(requests, served)
+
 
 def findings_of(checks: Sequence[Check], baseline: Baseline) -> list[DifferenceGroup]:
     """Return the findings: new before accepted ones, then by severity and by frequency."""
-    found: dict[tuple[bool, str], DifferenceGroup] = {}
-    for check in checks:
-        for whole in check.differences:
-            for is_accepted, difference, reasons in _parts(check.id, whole, baseline):
-                for cause, example in _by_cause(check.id, difference):
-                    new = DifferenceGroup(cause, is_accepted, check, example)
-                    finding = found.setdefault((is_accepted, cause.title), new)
-                    if _weight(new) < _weight(finding):
-                        finding.cause, finding.check, finding.example = cause, check, example
-                    finding.steps.setdefault(check.id, []).append(difference.step)
-                    finding.reasons |= reasons
-    return sorted(
-        found.values(), key=lambda f: (f.is_accepted, f.cause.severity, -f.count, f.cause.title)
-    )
+    symptoms: dict[bool, list[Symptom]] = {False: [], True: []}
+    differences = ((check, one) for check in checks for one in check.differences)
+    for number, (check, whole) in enumerate(differences):
+        odd = oddity(check.id, whole)
+        for is_accepted, difference, reasons in _parts(check.id, whole, baseline):
+            for cause, example, own in _by_cause(check.id, difference):
+                fields = example.fields[:own]
+                new = Symptom(cause, check, example, number, fields, odd, reasons)
+                symptoms[is_accepted].append(new)
+    found = [
+        DifferenceGroup(group, is_accepted=is_accepted)
+        for is_accepted, some in symptoms.items()
+        for group in grouped(some)
+    ]
+    titles = Counter((one.is_accepted, one.cause.title) for one in found)
+    for one in found:
+        if titles[one.is_accepted, one.cause.title] > 1:
+            first = one.symptoms[0]
+            said = next(filter(None, (each.message for each in one.symptoms)), "")
+            which = first.odd or cut(readable_text(said), 120) or first.scenario
+            one.cause = replace(one.cause, title=f"{one.cause.title} ({which})")
+    return sorted(found, key=lambda f: (f.is_accepted, f.cause.severity, -f.count, f.cause.title))
 
 
-def _by_cause(check_id: str, difference: Difference) -> Iterator[tuple[Cause, Difference]]:
-    """Yield each cause of a difference once, with the difference that lists its fields first."""
+def _by_cause(check_id: str, difference: Difference) -> Iterator[tuple[Cause, Difference, int]]:
+    """Yield each cause once, with the difference that lists its fields first, and their number."""
     gravest: dict[str, Cause] = {}
     titles = {}  # by path
     for cause, one in sorted(causes(check_id, difference), key=lambda pair: pair[0].severity):
         gravest.setdefault(cause.title, cause)
         titles[one and one.path] = cause.title
+    unnamed = [one for one in difference.fields if one.path not in titles]  # beside an error
     for title, cause in gravest.items():
-        own = [one for one in difference.fields if titles.get(one.path) == title]
-        others = [one for one in difference.fields if titles.get(one.path) != title]
-        yield cause, replace(difference, fields=(*own, *others))
+        own = [one for one in difference.fields if titles.get(one.path) == title] + unnamed
+        others = [one for one in difference.fields if titles.get(one.path, title) != title]
+        yield cause, replace(difference, fields=(*own, *others)), len(own)
 
 
-def _weight(finding: DifferenceGroup) -> tuple[int, bool, int]:
-    return finding.cause.severity, bool(finding.example.after), -finding.example.version
+def _weight(one: Symptom) -> tuple[int, ...]:
+    """Prefer a step to a test, since it has Kafka's response, and then a grave and simple one."""
+    difference = one.difference
+    return (
+        *(one.is_secondary, bool(difference.failure), one.cause.severity, bool(one.odd)),
+        *(bool(difference.after), -difference.version, len(difference.before)),
+    )
 
 
 def _parts(
     check_id: str, difference: Difference, baseline: Baseline
 ) -> Iterator[tuple[bool, Difference, set[str]]]:
     """Split a difference into its new and its accepted fields, the latter with their reasons."""
-    keyed = list(keyed_fields(check_id, difference))
+    keyed = [(baseline.accepting(*key), one) for key, one in keyed_fields(check_id, difference)]
     for is_accepted in (False, True):
-        part = [(key, one) for key, one in keyed if (key in baseline.reasons) == is_accepted]
+        part = [(entries, one) for entries, one in keyed if bool(entries) == is_accepted]
         if part:
             fields = tuple(one for _, one in part if one) or difference.fields
-            reasons = {baseline.reasons.get(key, "") for key, _ in part} - {""}
+            reasons = {entry.reason for entries, _ in part for entry in entries} - {""}
             yield is_accepted, replace(difference, fields=fields), reasons

@@ -12,6 +12,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import ABSENT, ANSWERED, CLOSED, GARBLED, NOTE, SILENT, path_below
+from kbroker.storage.record.batch import CODEC_MASK
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.schema import tagged, untagged
 
@@ -19,6 +20,7 @@ from .circumstances import (
     CATCHES_UP,
     REPEATS,
     REVOKES,
+    error_codes,
     has_failed_as_a_whole,
     is_unread_timestamp,
     unasked_assignment,
@@ -36,10 +38,15 @@ if TYPE_CHECKING:
     from .results import Difference, Field
 
 WRITES = re.compile(r"Produce$|Commit|EndTxn|ToTxn|InitProducerId|ShareAcknowledge|DeleteRecords")
+SECURED = re.compile(r"(rights|topic_ids|acls|logins)\.|behaviour\.logins/")
+FORBIDDEN = re.compile(r"NONE instead of \w+_AUTH\w+_FAILED|_AUTH\w+_FAILED -> NONE")
 WORDING = re.compile(r"error_message$|^documentation$|^status_detail$")
 BATCH_FIELDS = """size_bytes base_offset leader_epoch magic crc attributes last_offset_delta
     base_timestamp max_timestamp producer_id producer_epoch base_sequence record_count offset
     timestamp key value headers cut_off_bytes"""
+# A config whose name ends like a field.
+CONFIG_NAME = re.compile(r"configs\.[a-z.]+\.name$")
+ACCEPTED = "A write that Kafka refuses succeeds."
 NULL_AND_EMPTY = "Only code that tells null from empty is affected."
 INSTEAD = {CLOSED: "a closed connection", SILENT: "silence", GARBLED: "an unreadable response"}
 
@@ -61,6 +68,7 @@ class Cause:
     title: str
     why: str
     clients: tuple[str, ...] = ()  # those that it is known to break
+    habit: str = ""  # a common title for the ways to fill a response that no state explains
 
 
 def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | None]]:
@@ -70,6 +78,10 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
         why = "Every client loses the broker, whichever of them sends the request."
         return [(Cause(Severity.CLIENTS, f"The broker crashes or hangs {where}", why), None)]
     found = _causes(check_id, difference)
+    if SECURED.match(check_id) and (served := [p for p in found if _lets_in(difference, p[0])]):
+        why = "A client without the right, or without a valid login, can read or change data."
+        title = f"{difference.api}: a request is served that Kafka forbids"
+        return [(Cause(Severity.DATA, title, why), field) for _, field in served]
     if odd := oddity(check_id, difference):
         return [(_of_odd_request(cause, odd), field) for cause, field in found]
     if difference.api == "ApiVersions" and (lacking := shut_out(difference.actual)):
@@ -81,12 +93,17 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
     return found
 
 
+def _lets_in(difference: Difference, cause: Cause) -> bool:
+    is_served = difference.expected == CLOSED and error_codes(difference.actual) == {"NONE"}
+    return is_served or any(map(FORBIDDEN.search, (cause.title, *difference.mismatches)))
+
+
 def _of_odd_request(cause: Cause, odd: str) -> Cause:
     """Lower a cause to a detail, unless a stored batch can harm the clients that read it."""
-    if cause.severity is Severity.DATA and lookup("guards", "CORRUPT_MESSAGE") in cause.why:
+    if cause.severity is Severity.DATA and odd == "a malformed batch" and ACCEPTED in cause.why:
         return cause
     why = f"Stock clients do not send a request with {odd}. {cause.why}"
-    return Cause(max(cause.severity, Severity.DETAIL), cause.title, why)
+    return replace(cause, severity=max(cause.severity, Severity.DETAIL), why=why)
 
 
 def _causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | None]]:
@@ -110,7 +127,8 @@ def _causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | 
             elif difference.after and cause.severity < Severity.DETAIL:
                 cause = replace(cause, why=f"{cause.why} {follows}")
         elif api == NOTE:
-            title = f"{check_id.partition('/')[0]}: a value derived from responses differs"
+            source = difference.before[-1].api if difference.before else "responses"
+            title = f"{check_id.partition('/')[0]}: a value derived from {source} differs"
             cause = Cause(Severity.DETAIL, title, "A client sees another state than on Kafka.")
         elif not field.path:
             cause = _of_outcome(check_id, api, field)
@@ -126,9 +144,8 @@ def _causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | 
             if check_id.startswith("fetch.limits/") and field.actual not in ([], None):
                 lesser = "The protocol leaves open how much a fetch returns within its limits."
         if lesser:
-            cause = Cause(
-                max(cause.severity, Severity.DETAIL), cause.title, f"{cause.why} {lesser}"
-            )
+            severity = max(cause.severity, Severity.DETAIL)
+            cause = replace(cause, severity=severity, why=f"{cause.why} {lesser}")
         found.append((cause, field))
     return found
 
@@ -142,6 +159,7 @@ def is_error(api: str, field: Field) -> bool:
 def leaf(api: str, path: str) -> str:
     """Return the last field name in a path, without the indexes and keys of list entries."""
     names = _field_names(api)
+    path = CONFIG_NAME.sub("configs", path)
     parts = (part.partition("[")[0] for part in reversed(path.split(".")))
     return next((part for part in parts if part in names), "")
 
@@ -225,7 +243,7 @@ def _of_error(api: str, expected: str, actual: str) -> Cause:
     if actual in ("NONE", "DUPLICATE_SEQUENCE_NUMBER"):  # a producer takes both as a success
         guard = lookup("guards", expected)
         if guard and WRITES.search(api):
-            return Cause(Severity.DATA, title, f"A write that Kafka refuses succeeds. {guard}")
+            return Cause(Severity.DATA, title, f"{ACCEPTED} {guard}")
         why = f"The client is told of a success where Kafka refuses. {_reaction(expected)}"
         is_known = lookup("reactions", expected)
         return Cause(Severity.CLIENTS if is_known else Severity.DETAIL, title, why)
@@ -262,26 +280,37 @@ def _of_field(api: str, field: Field, *, is_beside_error: bool) -> Cause:
     name = leaf(api, field.path.removesuffix(ORDER)) or "the response"
     if field.path.endswith(ORDER):
         why = "The protocol allows any order. Only code that matches by position is affected."
-        return Cause(Severity.DETAIL, f"{api}: {name} in another order", why)
+        habit = "Lists are in another order"
+        return Cause(Severity.DETAIL, f"{api}: {name} in another order", why, habit=habit)
     change = f"{api} {field.path}: {str(field.expected)[:40]} -> {str(field.actual)[:40]}"
     if not is_beside_error and (known := lookup("broke", change)):
         client, title, why = known
         return Cause(Severity.CLIENTS, f"{api}: {title}", why, (client,))
-    if WORDING.search(name):
+    if text := WORDING.search(name):
         why = f"People read {name} in logs and tools. Only code that matches the text is affected."
-        return Cause(Severity.WORDING, f"{api}: other text in {name}", why)
+        habit = f"Other text in {text[0]}"
+        return Cause(Severity.WORDING, f"{api}: other text in {name}", why, habit=habit)
     if field.expected in (None, [], "") and field.actual in (None, [], ""):
         title = f"{api}: {name} is {'null' if field.actual is None else 'empty'}"
-        return Cause(Severity.DETAIL, title, NULL_AND_EMPTY)
+        return Cause(
+            Severity.DETAIL, title, NULL_AND_EMPTY, habit=f"{api}: fields are {NULL_OR_EMPTY}"
+        )
     if is_beside_error:
         why = f"Both brokers return the same error, after which few clients read {name}."
-        return Cause(Severity.DETAIL, f"{api}: {name} differs beside an error", why)
+        habit = "Fields have other values beside an error"
+        return Cause(Severity.DETAIL, f"{api}: {name} differs beside an error", why, habit=habit)
     if field.actual == ABSENT:
         how = "lacks entries"
     elif field.expected == ABSENT:
         how = "has more entries"
     elif isinstance(field.expected, list) and isinstance(field.actual, list):
         how = "lacks entries" if len(field.actual) < len(field.expected) else "has more entries"
+    elif name == "attributes" and isinstance(field.expected, int) and isinstance(field.actual, int):
+        how = (
+            "has another codec"
+            if (field.expected ^ field.actual) & CODEC_MASK
+            else "has other flags"
+        )
     else:
         how = "differs"
     known = lookup("fields", f"{api}.{name}")

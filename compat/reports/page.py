@@ -16,7 +16,18 @@ from .impact import Severity
 from .labels import readable_outcome, readable_text
 from .matrix import FAILED, NOT_JUDGED, PASSED
 from .results import Outcome
-from .text import COLUMNS, field_rows, headline, percent, reasons_text, remarks, step_text, unjudged
+from .text import (
+    COLUMNS,
+    clients_text,
+    field_rows,
+    headline,
+    percent,
+    reasons_text,
+    remarks,
+    request_text,
+    step_text,
+    unjudged,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -70,6 +81,9 @@ class Page:
             response_lines=_response_lines,
             field_rows=field_rows,
             reasons_text=reasons_text,
+            clients_text=clients_text,
+            request_text=request_text,
+            readable_text=readable_text,
             step_text=step_text,
             count_text=count_text,
             no_apis=(FRAMES, NOTE),
@@ -81,7 +95,13 @@ class Page:
         columns = "cause", "rank", "area", "checks", "why it matters", "accepted because"
         causes = [
             [
-                *(one["title"], one["severity"], one["area"], len(one["steps"]), one["why"]),
+                *(
+                    one["title"],
+                    one["severity"],
+                    one["area"],
+                    len(one["steps"]),
+                ),
+                f"{one['why']} {clients_text(one)}".strip(),
                 reasons_text(one) if one["accepted"] else "",
             ]
             for one in self.findings

@@ -78,6 +78,10 @@ class Difference:
     after: str = ""  # an earlier write of the scenario after which the brokers' states differ
     before: tuple[Exchange, ...] = ()  # the earlier requests that explain it
 
+    @property
+    def label(self) -> str:
+        return f"{self.api} at “{self.step}”"
+
 
 @dataclass(slots=True)
 class Check:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from kbroker.common.markup import element, junit_document
 from kbroker.common.text import count_text, cut, printable
 
+from .circumstances import structs
 from .labels import readable, readable_outcome, readable_path, readable_step
 from .matrix import matrix_lines
 from .results import Outcome
@@ -154,6 +155,19 @@ def as_junit(document: Document) -> str:
     return junit_document(root)
 
 
+def clients_text(finding: Document) -> str:
+    parts = ("Fails", finding["failing_clients"]), ("This version is sent by", finding["sent_by"])
+    return " ".join(f"{words}: {', '.join(names)}." for words, names in parts if names)
+
+
+def request_text(exchange: Document) -> str:
+    """Name a request of a preparation, with the configs and flags that it sets."""
+    found = list(structs(exchange["request"]))
+    parts = [f"{one['name']}={one['value']}" for one in found if {"name", "value"} <= one.keys()]
+    parts += [name for one in found for name, value in one.items() if value is True]
+    return f"{exchange['api']} ({', '.join(parts)})" if parts else str(exchange["api"])
+
+
 def step_text(example: Document) -> str:
     """Return the name of an example's step, with its abbreviations spelled out."""
     return readable_step(*(example[key] for key in ("step", "api", "version", "request")))
@@ -175,7 +189,11 @@ def field_rows(example: Document) -> list[tuple[str, Tree, Tree]]:
 def _finding(finding: Document) -> list[str]:
     times = f" ({finding['count']} times)" if finding["count"] > 1 else ""
     lines = [f"[{finding['severity']}] {finding['title']}{times}", f"  {finding['why']}"]
+    if clients := clients_text(finding):
+        lines.append(f"  {clients}")
     if example := finding["example"]:
+        if earlier := example["preparation"]:
+            lines.append(f"  after:  {', '.join(dict.fromkeys(map(request_text, earlier)))}")
         if example["step"]:
             lines.append(f"  step:   {step_text(example)}")
         if example["failure"]:
@@ -184,4 +202,6 @@ def _finding(finding: Document) -> list[str]:
         for path, *values in field_rows(example)[:2]:
             expected, actual = (cut(show(one), 120) for one in values)
             lines.append(f"  {path}: expected {expected}, got {actual}")
+    if others := [one["title"] for one in finding["symptoms"][1:]]:
+        lines.append(f"  also:   {cut('; '.join(others), 200)}")
     return [*lines, f"  repeat: {finding['repeat']}"] if finding["repeat"] else lines

@@ -1,6 +1,7 @@
 """Builds checks and finished runs for the tests of reports."""
 
 from kbroker.compat.compare import unequal
+from kbroker.compat.reports.baseline import Baseline, keys_of
 from kbroker.compat.reports.document import document_of
 from kbroker.compat.reports.results import Check, Difference, Field, Outcome, Run
 
@@ -42,6 +43,10 @@ def run_of(*checks, **more):
 
 def findings(*checks, baseline=None):
     return document_of(run_of(*checks), baseline)["findings"]
+
+
+def accepted(reason, *checks):
+    return Baseline.exactly(dict.fromkeys(keys_of(checks), reason))
 
 
 KNOWN = differing({"base_offset": 1, "index": 0}, {"base_offset": 2, "index": 0})

@@ -32,8 +32,9 @@ def test_a_field_is_ranked_by_what_clients_do_with_it():
         OffsetFetch.metadata InitProducerId.producer_id EndTxn.producer_epoch JoinGroup.leader
         JoinGroup.members SyncGroup.assignment ConsumerGroupHeartbeat.assignment Metadata.host
         StreamsGroupHeartbeat.active_tasks FindCoordinator.port Metadata.leader_id
-        DescribeCluster.brokers Produce.responses OffsetCommit.partition_index""",
-        DETAIL: """Fetch.throttle_time_ms Fetch.session_id Produce.log_append_time_ms
+        DescribeCluster.brokers Produce.responses OffsetCommit.partition_index
+        Produce.log_append_time_ms""",
+        DETAIL: """Fetch.throttle_time_ms Fetch.session_id
         Metadata.leader_epoch Metadata.topic_authorized_operations JoinGroup.generation_id
         ApiVersions.max_version ApiVersions.finalized_features DescribeConfigs.value
         ListGroups.group_state Metadata.cluster_id""",

@@ -227,11 +227,12 @@ def test_each_finding_of_a_step_shows_its_own_field_first():
 
 
 def test_the_summary_shows_a_finding_with_its_values_and_ends_with_the_counts(written):
-    refused = error("NONE", "INVALID_RECORD")
+    refused = error("NONE", "INVALID_RECORD", step="two")
     lines = written(run_of(refused, refused, KNOWN))[""].splitlines()
     start = lines.index("[breaks clients] Produce: INVALID_RECORD instead of NONE (2 times)")
-    assert lines[start + 2 : start + 5] == [
-        "  step:   one",
+    assert lines[start + 2 : start + 6] == [
+        "  This version is sent by: older releases of Java.",
+        "  step:   two",
         '  error_code: expected "NONE", got "INVALID_RECORD"',
         "  repeat: kbroker compat --command-config 'my file' --check a.b/Produce/v9",
     ]
@@ -245,7 +246,7 @@ def test_differences_with_one_cause_are_one_finding_and_the_gravest_come_first()
     wording = [differing({"error_message": "a"}, {"error_message": f"{n}"}) for n in range(300)]
     odd = error("PRODUCER_FENCED", "NONE", name="twice.there")
     found = findings(
-        *wording, error("NONE", "INVALID_RECORD"), odd, error("PRODUCER_FENCED", "NONE")
+        *wording, error("NONE", "INVALID_RECORD", step="two"), odd, error("PRODUCER_FENCED", "NONE")
     )
     assert [(one["severity"], one["count"]) for one in found] == [
         ("risks data", 2),
@@ -257,7 +258,7 @@ def test_differences_with_one_cause_are_one_finding_and_the_gravest_come_first()
 
 def test_findings_of_one_severity_are_ordered_by_frequency_and_then_by_title():
     codes = "INVALID_REQUEST", "INVALID_RECORD", "POLICY_VIOLATION", "POLICY_VIOLATION"
-    found = findings(*(error("NONE", code) for code in codes))
+    found = findings(*(error("NONE", code, step=code) for code in codes))
     assert [one["title"].split()[1] for one in found] == [codes[2], codes[1], codes[0]]
 
 
@@ -285,7 +286,7 @@ def test_the_page_marks_the_differing_field_even_deep_in_a_long_list(written):
 
     page = written(run_of(differing(response(700), response(800))))[".html"]
     marked = [text.strip() for text in re.findall("<mark>(.*?)</mark>", page)]
-    assert marked == ["base_offset: 700", "index: 700", "base_offset: 800", "index: 800"] * 2
+    assert marked == ["base_offset: 700", "index: 700", "base_offset: 800", "index: 800"]
     assert "acks: -1" in page
     assert "base_offset: 50" not in page
     assert not re.search(r"(?:src|href)=|url\(", page)
@@ -309,7 +310,7 @@ def test_a_hostile_brokers_text_is_escaped_in_every_report(written, accepting):
 
 def test_reports_stay_small_whatever_the_broker_sends(written):
     huge = differing({"a": []}, {"a": [["x" * 9999] * 30] * 30})
-    many = [error("NONE", f"{code}") for code in range(200, 210 + EXAMPLES_MAX)]
+    many = [error("NONE", f"{code}", step=f"{code}") for code in range(200, 210 + EXAMPLES_MAX)]
     assert len(written(run_of(huge))[".html"]) < 30_000
     texts = written(run_of(*many))
     assert len(texts[""].splitlines()) < 80
@@ -396,14 +397,15 @@ def test_a_baseline_has_no_member_id_of_one_run(accepting):
 
 
 def test_only_entries_that_were_compared_are_reported_as_no_longer_different(accepting, written):
-    baseline = accepting(KNOWN, failed())
+    test = failed(name="a.b/test_c")
+    baseline = accepting(KNOWN, test)
 
     def gone(*checks):
         return document_of(run_of(EQUAL, *checks), baseline)["no_longer_different"]
 
     fixed = Check(KNOWN.id, "produce", Outcome.EQUAL)
     assert gone(fixed) == [{"step": "a.b/Produce/v9: one", "field": "base_offset: 1 -> 2"}]
-    assert len(gone(Check(failed().id, "produce", Outcome.EQUAL))) == 1
+    assert len(gone(Check(test.id, "produce", Outcome.EQUAL))) == 1
     assert gone() == gone(KNOWN) == gone(Check(KNOWN.id, "produce")) == []
     assert gone(replace(fixed, not_compared=["one"])) == []
     assert "a.b/Produce/v9: one" in written(run_of(fixed), baseline=baseline)[""]
@@ -416,19 +418,19 @@ def test_writing_a_baseline_keeps_reasons_and_what_did_not_run_and_drops_what_is
     accepting(KNOWN, failed(), other)
     path.write_text(path.read_text().replace('reason = ""', 'reason = "as planned"'))
     renewed = accepting(KNOWN, Check(other.id, "produce", Outcome.EQUAL))
-    steps = {step: reason for (step, _), reason in renewed.reasons.items()}
+    steps = {step: one.reason for one in renewed.entries for step in one.steps}
     assert steps == {"a.b/Produce/v9: one": "as planned", failed().id: "as planned"}
     assert findings(KNOWN, baseline=renewed)[0]["reasons"] == ["as planned"]
 
 
 def test_a_baseline_written_to_another_file_keeps_the_reasons_of_both(accepting, tmp_path):
     given = accepting(KNOWN, failed())
-    given.reasons = dict.fromkeys(given.reasons, "given")
+    given.entries = [replace(one, reason="given") for one in given.entries]
     path = tmp_path / "other.toml"
     conclude(run_of(KNOWN), write_baseline=path)
     path.write_text(path.read_text().replace('reason = ""', 'reason = "edited"'))
     conclude(run_of(KNOWN), baseline=given, write_baseline=path)
-    steps = {step: reason for (step, _), reason in read_baseline(path).reasons.items()}
+    steps = {step: one.reason for one in read_baseline(path).entries for step in one.steps}
     assert steps == {"a.b/Produce/v9: one": "edited", failed().id: "given"}
 
 
@@ -451,8 +453,10 @@ def test_a_baseline_pasted_and_saved_on_windows_reads_the_same(accepting, tmp_pa
 @pytest.mark.parametrize(
     ("data", "message"),
     [
-        (b"", "must start with `format = 1`"),
-        (b"format = 2", "must start with `format = 1`"),
+        (b"", "must start with `format = 2`"),
+        (b"format = 3", "must start with `format = 2`"),
+        (b"format = 2\n[[accepted]]\nunsteady = 'yes'", "must be true or false"),
+        (b"format = 1\n[[accepted]]\nunsteady = true\nsteps = []\nfields = []", "`format = 2`"),
         (b"format = 1\n[[accepted]\n", "line 2"),
         (b"format = 1\n[[acepted]]", "the file has the key 'acepted'"),
         (b"format = 1\n[accepted]\nsteps = []", "each entry must start with"),

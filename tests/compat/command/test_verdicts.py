@@ -11,12 +11,12 @@ from kbroker.compat.reports.results import Check
 from kbroker.compat.reports.text import as_junit, as_summary, headline
 from kbroker.wire.errors import ErrorCode
 
-from .runs import EQUAL, KNOWN, UNSUPPORTED, differing, error, failed, run_of
+from .runs import EQUAL, KNOWN, UNSUPPORTED, accepted, differing, error, failed, run_of
 
 SKIPPED = Check("x", "fetch", reason="needs --long")
 WORDED = differing({"error_message": "a"}, {"error_message": "b"}, name="a.c")
 WORDED_TOO = differing({"error_message": "a"}, {"error_message": "c"}, name="a.d")
-ACCEPTED = Baseline(dict.fromkeys(Baseline().renewed([KNOWN]).reasons, "As planned."))
+ACCEPTED = accepted("As planned.", KNOWN)
 
 
 @pytest.mark.parametrize(
@@ -107,8 +107,6 @@ def test_the_summary_lists_ten_reasons_of_a_baseline(count, is_cut):
     checks = [
         error("NONE", code.name, name=f"a.b{code}") for code in list(ErrorCode)[2 : 2 + count]
     ]
-    baseline = Baseline(
-        {key: f"{each.id}." for each in checks for key in Baseline().renewed([each]).reasons}
-    )
+    baseline = Baseline([accepted(f"{each.id}.", each).entries[0] for each in checks])
     lines = as_summary(document_of(run_of(*checks), baseline)).splitlines()
     assert (sum(each.endswith(". (1 cause)") for each in lines), "  ..." in lines) == (10, is_cut)

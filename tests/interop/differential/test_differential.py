@@ -99,7 +99,7 @@ def test_kbrokers_baseline_lists_exactly_its_intended_differences_with_their_rea
         pytest.skip("the baseline is that of the default release")
     recording = read(recorded(DEFAULT))
     differing = {parting.scenario for parting in replayed.report.partings}
-    intended = Baseline()
+    intended = {}
     for scenario in (one for one in all_scenarios() if one.name in differing):
         observed = replayed.right[scenario.name]
         for check in scenario_checks(scenario, recording, recording.served, observed):
@@ -109,10 +109,10 @@ def test_kbrokers_baseline_lists_exactly_its_intended_differences_with_their_rea
                     assert field is not None, found.failure
                     choice = choice_for(Difference(*where, *astuple(field)))
                     assert choice is not None, f"not intended: {key}"
-                    intended.reasons[key] = REASONS[choice.name]
+                    intended[key] = REASONS[choice.name]
     renewed = tmp_path / BASELINE.name
-    renewed.write_text(intended.text())
-    if read_baseline(BASELINE) != intended:
+    renewed.write_text(Baseline.exactly(intended).text())
+    if read_baseline(BASELINE) != read_baseline(renewed):
         pytest.fail(f"the baseline is out of date; review and run: cp {renewed} {BASELINE}")
 
 

@@ -1,0 +1,86 @@
+"""Which differences are one cause, and what a cause says about its preparation and clients."""
+
+from dataclasses import replace
+
+import pytest
+
+from kbroker.compat.differential.peer import Entry
+from kbroker.compat.reports.document import document_of
+from kbroker.compat.reports.page import as_html
+from kbroker.compat.reports.text import as_summary
+
+from .runs import differing, error, failed, findings, run_of
+from .test_judging import READ, WRITE, answered, judged
+
+
+def counts(*checks):
+    return [one["count"] for one in findings(*checks)]
+
+
+def on(topic, entry):
+    return replace(entry, request={"name": topic})
+
+
+def test_the_rules_behind_one_vague_error_code_are_separate_causes():
+    def accepted(step, message):
+        refusal = {"error_code": "INVALID_RECORD", "error_message": message}
+        return differing(refusal, {"error_code": "NONE", "error_message": None}, step=step)
+
+    found = findings(*map(accepted, "abc", ["No key in 1", "No key in 2", "Too large"]))
+    assert [(one["count"], one["title"].partition("(")[2]) for one in found] == [
+        (2, "No key in 1)"),
+        (1, "Too large)"),
+    ]
+
+
+@pytest.mark.parametrize(("topic", "expected"), [("a", [2]), ("b", [1, 1])])
+def test_a_refused_write_explains_later_differences_only_in_its_topic(topic, expected):
+    write, read = on("a", WRITE), on(topic, READ)
+    ours = [answered(write, error_code="INVALID_RECORD"), answered(read, high_watermark=0)]
+    assert counts(*judged([write, read], ours)) == expected
+
+
+def test_a_field_that_also_differs_without_an_earlier_write_is_its_own_cause():
+    refused = error("NONE", "INVALID_RECORD")
+    offsets = {"base_offset": 1}, {"base_offset": 2}
+    later = differing(*offsets, step="two", after=refused.differences[0].label)
+    assert counts(refused, later) == [2]
+    assert counts(refused, later, differing(*offsets, name="c.d")) == [2, 1]
+
+
+@pytest.mark.parametrize(("code", "expected"), [("INVALID_RECORD", [2]), ("NONE", [1, 1])])
+def test_a_test_joins_the_steps_that_get_the_same_wrong_error(code, expected):
+    test = failed(name="a.b/test_c", api="Produce", actual={"error_code": code})
+    assert counts(error("NONE", "INVALID_RECORD"), test) == expected
+
+
+def test_a_cause_shows_the_earlier_writes_to_its_topic_and_no_others():
+    def made(topic, policy):
+        request = {"name": topic, "configs": [{"name": "cleanup.policy", "value": policy}]}
+        return Entry(topic, "CreateTopics", 7, request, {"error_code": "NONE"})
+
+    first, read = [made("a", "compact"), made("b", "delete")], on("a", READ)
+    checks = judged([*first, read], [*first, answered(read, high_watermark=0)])
+    document = document_of(run_of(*checks), None)
+    for text in (as_summary(document), as_html(document)):
+        assert "CreateTopics (cleanup.policy=compact)" in text
+        assert "=delete" not in text
+
+
+@pytest.mark.parametrize(
+    ("newest", "clients"), [(9, ["Java", "librdkafka"]), (13, ["older releases of Java"])]
+)
+def test_a_cause_names_the_clients_that_send_its_version_to_this_broker(newest, clients):
+    run = run_of(error("NONE", "INVALID_RECORD"), served={0: range(newest + 1)})
+    assert document_of(run, None)["findings"][0]["sent_by"] == clients
+
+
+def test_a_cause_names_the_clients_whose_tests_fail():
+    tests = (failed(name=f"clients.a/test_b[{one}]") for one in ("aiokafka", "librdkafka"))
+    assert [one["failing_clients"] for one in findings(*tests)] == [["aiokafka", "librdkafka"]]
+
+
+def test_serving_forbidden_requests_is_one_cause_that_risks_data():
+    codes = "TOPIC_AUTHORIZATION_FAILED", "NONE"
+    found = findings(*(error(*codes, name="rights.a", api=api) for api in ("Fetch", "Metadata")))
+    assert [(one["severity"], one["count"]) for one in found] == [("risks data", 2)]
