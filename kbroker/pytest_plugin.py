@@ -26,16 +26,14 @@ import sys
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
+from importlib.machinery import ModuleSpec, PathFinder
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-# These capture the system's functions, which must happen before a conftest.py patches them.
-import kbroker.system.processes
-import kbroker.system.templates  # noqa: F401
-
 if TYPE_CHECKING:
-    from collections.abc import Generator
+    from collections.abc import Generator, Sequence
+    from types import ModuleType
 
     from pluggy import Result
 
@@ -55,6 +53,22 @@ NO_BROKER = (
 # The function of kbroker.testing whose arguments the marker takes, by fixture.
 STARTS = {"kafka": "broker", "kafka_cluster": "cluster"}
 SERIES = "kbroker-series"  # the name under which a run's `_Series` is registered as a plugin
+
+
+class _PlainFinder:
+    """Imports kbroker's modules from their bytecode, except for the tests in `kbroker.compat`.
+
+    pytest would parse and compile each module of a package that has a plugin, to rewrite its
+    assertions. PYTEST_DONT_REWRITE does not help, since pytest parses a module to find it.
+    """
+
+    @staticmethod
+    def find_spec(
+        name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
+        if name.startswith("kbroker.") and not name.startswith("kbroker.compat."):
+            return PathFinder.find_spec(name, path, target)
+        return None
 
 
 class _Series:
@@ -96,6 +110,17 @@ class _Series:
     def discard(self) -> None:
         if self.spares is not None:
             self.spares.discard()
+
+
+def pytest_addhooks() -> None:
+    """Set up imports. pytest calls this hook first, as soon as it has loaded the plugin."""
+    # Each run in a process puts a new finder of pytest's in front.
+    if _PlainFinder in sys.meta_path:
+        sys.meta_path.remove(_PlainFinder)
+    sys.meta_path.insert(0, _PlainFinder)
+    # These capture the system's functions, which must happen before a conftest.py patches them.
+    import kbroker.system.processes
+    import kbroker.system.templates  # noqa: F401
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

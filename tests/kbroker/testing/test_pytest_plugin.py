@@ -269,3 +269,22 @@ def test_a_pytest_session_ended_by_a_signal_stops_its_brokers_and_removes_their_
     assert session.data_directories() == []
     # The brokers shut down cleanly instead of being killed.
     assert (tmp_path / "kept" / ".kafka_cleanshutdown").exists()
+
+
+REWRITTEN = """
+import sys
+import pytest
+
+def test_it():
+    pytest.register_assert_rewrite("kbroker")  # as pytest does unless the install is editable
+    import kbroker.compat.kit.waiting, kbroker.testing
+
+    ours = {name: each for name, each in sys.modules.items() if name.startswith("kbroker.")}
+    rewritten = {name.split(".")[1] for name, each in ours.items() if "@pytest_ar" in vars(each)}
+    assert rewritten == {"pytest_plugin", "compat"}
+    assert "@pytest_ar" in globals()
+"""
+
+
+def test_pytest_rewrites_the_assertions_of_tests_but_not_of_the_broker(tmp_path: Path) -> None:
+    assert "1 passed" in Session(tmp_path, REWRITTEN).run()
