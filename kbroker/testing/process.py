@@ -196,8 +196,11 @@ class BrokerProcess:
         try:
             self._await_pid()
             answer = self._receive() if self._end is None else self._end
-        except BaseException:
+        except BrokerFailed:  # it does not respond, so `kill` would wait as long again
             self._link.close()
+            raise
+        except BaseException:
+            self.kill()  # a node that waits for its peers would not notice a closed link
             raise
         if self._end is not None:
             self._finish()

@@ -47,6 +47,7 @@ class BrokerThread:
         self._error: BaseException | None = None
         self._stop: trio.Event | None = None
         self._scope = trio.CancelScope()
+        self._is_killed = False
         self._may_run = threading.Event()
         self._may_run.set()
         self._token: trio.lowlevel.TrioToken | None = None
@@ -58,7 +59,12 @@ class BrokerThread:
 
     def wait(self) -> Started:
         """Wait until the broker serves clients."""
-        if not self._is_up.wait(START_TIMEOUT_S):
+        try:
+            is_up = self._is_up.wait(START_TIMEOUT_S)
+        except BaseException:
+            self.kill()
+            raise
+        if not is_up:
             raise BrokerFailed(f"The broker did not start within {START_TIMEOUT_S:.0f} s.")
         if self._started is None:
             self._thread.join(STOP_TIMEOUT_S)
@@ -78,6 +84,7 @@ class BrokerThread:
 
     def kill(self) -> None:
         """Approximate a kill: cancel the broker without notifying the other nodes."""
+        self._is_killed = True
         self.resume()
         if self._token is not None:
             with suppress(trio.RunFinishedError):
@@ -110,6 +117,8 @@ class BrokerThread:
     async def _serve(self) -> None:
         self._token = trio.lowlevel.current_trio_token()
         self._stop = trio.Event()
+        if self._is_killed:  # before there was a token to cancel it with
+            return
         with self._scope:
             async with serving(self._settings, self._place) as self._started:
                 self._is_up.set()

@@ -249,3 +249,28 @@ def test_clients_and_operations_see_the_given_ids_and_host() -> None:
         assert [each.id for each in kafka.nodes if each.is_running] == [1, 7]
     with broker(settings={"node.id": 0}, host="localhost") as single:
         assert (single.host, advertised(single)) == ("localhost", {0: "localhost"})
+
+
+@needs_posix("pthread_kill")
+@pytest.mark.parametrize("in_process", [False, True])
+def test_ctrl_c_ends_a_node_that_waits_for_its_peers(in_process: bool) -> None:
+    def running() -> set[object]:
+        threads = (each for each in threading.enumerate() if each.name == "kbroker")
+        return {*brokers_of(os.getpid()), *threads}
+
+    def wait_and_interrupt() -> None:
+        threading.Timer(0.2, signal.pthread_kill, (threading.get_ident(), signal.SIGINT)).start()
+        kafka.nodes[0].wait()
+
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)
+    kafka = KafkaCluster(3, {}, in_process=in_process)
+    try:
+        before = running()
+        kafka.nodes[0].start(wait=False)
+        with pytest.raises(KeyboardInterrupt):
+            wait_and_interrupt()
+
+        assert running() <= before
+    finally:
+        signal.signal(signal.SIGINT, handler)
+        kafka.end()
