@@ -163,6 +163,7 @@ def _http() -> dict[str, str]:
             f"{guards.PENDING_MAX:,}, whose bodies total at most {guards.REQUESTS_MAX:,} times the "
             "service's limit for one; others get 503"
         ),
+        "open requests of one HTTP/2 connection": f"{connection.STREAMS_MAX:,}",
         "connections of all services": (
             f"{descriptors.HTTP_SHARE_MAX:.0%} of the limit on open files, and at most "
             f"{connection_quota.CONNECTIONS_MAX:,}; no more while the process uses over "

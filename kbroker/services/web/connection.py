@@ -10,6 +10,7 @@ from __future__ import annotations
 import logging
 import math
 import sys
+from contextlib import suppress
 from functools import cache
 from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, Final, cast
@@ -19,11 +20,15 @@ import trio
 from hypercorn.app_wrappers import ASGIWrapper
 from hypercorn.config import Config
 from hypercorn.events import Closed, Event, RawData
-from hypercorn.trio.tcp_server import TCPServer
+from hypercorn.protocol.h2 import H2Protocol
+from hypercorn.trio.tcp_server import MAX_RECV, TCPServer
 from hypercorn.trio.worker_context import TrioSingleTask, WorkerContext
 
 from kbroker.broker.node.broker import leaves
 from kbroker.common.containment import contain, contained
+
+from .guards import PENDING_MAX
+from .send_order import RoundRobin
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp, Message, Receive, Scope, Send
@@ -33,6 +38,9 @@ if TYPE_CHECKING:
 # Longer than the idle time of common connection pools, which would race with the server's close.
 KEEP_ALIVE_S: Final = 120
 SEND_TIMEOUT_S: Final = 120
+# Java's client fails a call beyond this limit. It is above the service's, which responds with 503.
+STREAMS_MAX: Final = 2 * PENDING_MAX
+_HTTP2_READ_BYTES_MAX: Final = 2048
 
 log = logging.getLogger("kbroker.web")
 
@@ -67,6 +75,7 @@ def _config() -> Config:
     config.include_server_header = False
     # At this limit, Hypercorn ends an HTTP/2 connection without responding to its last request.
     config.keep_alive_max_requests = sys.maxsize
+    config.h2_max_concurrent_streams = STREAMS_MAX
     return config
 
 
@@ -102,10 +111,18 @@ class _Connection(TCPServer):
 
     async def protocol_send(self, event: Event) -> None:
         if isinstance(event, RawData) and event.data:
+            self._replace_priority_tree()
             await self._write(event.data)
         elif isinstance(event, Closed):
             await super().protocol_send(event)
             self._reading.cancel()  # it may be paused before a pipelined request
+
+    def _replace_priority_tree(self) -> None:
+        """Set the order of HTTP/2's responses. Its first frame is sent before it has a stream."""
+        protocol = self.protocol.protocol
+        if isinstance(protocol, H2Protocol) and not isinstance(protocol.priority, RoundRobin):
+            # Hypercorn keeps a stream for a while after its client has reset it.
+            protocol.priority = cast("Any", RoundRobin(2 * STREAMS_MAX))
 
     async def _write(self, chunk: bytes) -> None:
         """Write without Hypercorn's shield, with which a client could prevent a stop."""
@@ -120,11 +137,27 @@ class _Connection(TCPServer):
 
     async def _read_data(self) -> None:
         with self._reading:
-            await super()._read_data()
+            size = _HTTP2_READ_BYTES_MAX  # the protocol is not known yet
+            with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
+                while chunk := await self.stream.receive_some(size):
+                    await self.protocol.handle(RawData(bytes(chunk)))
+                    size = self._read_size()
+                await self.protocol.handle(RawData(b""))
+            await self.protocol.handle(Closed())
         self._has_input_ended = True
         # These would wait forever for flow control, and keep their turns in `guards.py`.
         for each in self._http2_sends:
             each.cancel()
+
+    def _read_size(self) -> int:
+        """Return how many bytes can be parsed without holding up the event loop.
+
+        An HTTP/2 request can be as short as 13 bytes, and for each one h2 counts all open streams.
+        """
+        protocol = self.protocol.protocol
+        if not isinstance(protocol, H2Protocol):
+            return MAX_RECV
+        return _HTTP2_READ_BYTES_MAX // (1 + min(len(protocol.streams), STREAMS_MAX) // 1000)
 
     def _become_idle(self) -> None:
         self._lifetime.deadline = trio.current_time() + KEEP_ALIVE_S

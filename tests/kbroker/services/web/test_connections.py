@@ -16,7 +16,7 @@ from starlette.responses import Response
 from kbroker.compat.kit.waiting import TIMEOUT_S, until_async
 from kbroker.services.web import connection_quota
 from kbroker.services.web.connection import KEEP_ALIVE_S, SEND_TIMEOUT_S
-from kbroker.services.web.guards import REQUESTS_MAX, Guarded
+from kbroker.services.web.guards import PENDING_MAX, REQUESTS_MAX, Guarded
 from kbroker.services.web.server import WebServer
 
 from .odd_requests import SERVE, TOKENS, send_round
@@ -98,6 +98,32 @@ async def send_request(nursery, app, sent=HTTP1_GET):
     client = await trio.open_tcp_stream("127.0.0.1", urlsplit(server.url).port)
     await client.send_all(sent)
     return client
+
+
+async def test_the_limit_on_pending_requests_holds_for_one_http2_connection(nursery, monkeypatch):
+    async def app(*call):
+        await refused.wait()
+        await Response(b"done")(*call)
+
+    pending_max = 1010  # Hypercorn's own limits are 100 and 1,000
+    monkeypatch.setattr("kbroker.services.web.guards.PENDING_MAX", pending_max)
+    refused, statuses, ended = trio.Event(), [], 0
+    state = h2.connection.H2Connection()
+    state.initiate_connection()
+    headers = {":method": "GET", ":scheme": "http", ":authority": "localhost", ":path": "/"}
+    for _ in range(pending_max + 1):
+        state.send_headers(state.get_next_available_stream_id(), headers.items(), end_stream=True)
+
+    async with await send_request(nursery, Guarded(app, None), state.data_to_send()) as client:
+        while ended <= pending_max and (received := await client.receive_some()):
+            for event in state.receive_data(received):
+                ended += isinstance(event, h2.events.StreamEnded)
+                if isinstance(event, h2.events.ResponseReceived):
+                    statuses.append(int(dict(event.headers)[b":status"]))
+                    refused.set()
+
+    assert statuses == [503] + [200] * pending_max
+    assert state.remote_settings.max_concurrent_streams > PENDING_MAX
 
 
 async def test_a_request_that_hypercorn_cannot_parse_is_logged_as_malformed(nursery, caplog):
