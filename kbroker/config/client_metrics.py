@@ -5,7 +5,6 @@ Source: KIP-714, ClientMetricsConfigs.
 
 from __future__ import annotations
 
-import re
 from functools import cache
 from typing import TYPE_CHECKING
 
@@ -32,10 +31,6 @@ _MATCH_PARAMETERS = (
     "client_software_version",
     "client_source_address",
     "client_source_port",
-)
-_JAVA_ONLY = (
-    " (RE2 has no atomic groups or backreferences. Of lookaround, only (?!...) at the start and"
-    " (?<!...) at the end of the whole expression are supported.)"
 )
 
 
@@ -64,7 +59,8 @@ def match_patterns(config: ClientMetricsConfig) -> dict[str, Pattern]:
 
     Raises ConfigError unless every entry is PARAMETER=EXPRESSION and RE2 supports the expression.
     """
-    from .parsers.java_patterns import compile_java  # most brokers have no subscription
+    # Imported here, since most brokers have no subscription.
+    from .parsers.java_patterns import InvalidPattern, compile_java
 
     found: dict[str, Pattern] = {}
     for pattern in config.match:
@@ -75,7 +71,6 @@ def match_patterns(config: ClientMetricsConfig) -> dict[str, Pattern]:
         try:
             found[parameter.strip()] = compile_java(expression.strip())
         except PatternError as error:
-            is_java_only = re.search(r"\(\?(<?!|>)|\\[1-9k]", expression)
-            why = _JAVA_ONLY if is_java_only else ""
+            why = "" if isinstance(error, InvalidPattern) else f" ({error})"  # Kafka gives none
             raise ConfigError(f"Illegal client matching pattern: {pattern}{why}") from error
     return found

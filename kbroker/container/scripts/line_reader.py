@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.common.inputs import UserError
 from kbroker.common.patterns import PatternError
-from kbroker.config.parsers.java_patterns import compile_trusted
+from kbroker.config.parsers.java_patterns import compile_trusted, split
 
 from .session import is_true, tell_of_unused
 
@@ -57,15 +57,12 @@ class LineReader:
             self._cut(line, "headers.delimiter") if self._parses_headers else (None, line)
         )
         key, line = self._cut(line, "key.separator") if self._parses_key else (None, line)
-        pairs = [] if headers is None or headers == self._null else self._split(headers)
+        pairs = (
+            []
+            if headers is None or headers == self._null
+            else split(self._between_headers, headers)
+        )
         return Record(self._bytes(key), self._bytes(line), [self._header(each) for each in pairs])
-
-    def _split(self, headers: str) -> list[str]:
-        # Unlike Java's split, Python's also returns what each group has matched.
-        pairs = self._between_headers.split(headers)[:: self._between_headers.groups + 1]
-        while headers and pairs and not pairs[-1]:  # as Java's split does
-            pairs.pop()
-        return pairs
 
     def _header(self, pair: str) -> tuple[str, bytes | None]:
         key, value = self._cut(pair, "headers.key.separator")

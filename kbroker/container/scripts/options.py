@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.common.inputs import UserError
 from kbroker.common.patterns import PatternError
-from kbroker.config.parsers.java_patterns import compile_trusted
+from kbroker.config.parsers.java_patterns import InvalidPattern, compile_trusted
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -129,8 +129,10 @@ def topic_pattern(pattern: str | None) -> re.Pattern[str]:
     text = ".*" if pattern is None else pattern.replace(",", "|").replace(" ", "").strip("\"'")
     try:
         return compile_trusted(text)
+    except InvalidPattern as error:
+        raise UserError(f"{text} is an invalid regex.") from error  # as Kafka words it
     except PatternError as error:
-        raise UserError(f"{text} is an invalid regex.") from error
+        raise UserError(f"{text} is an invalid regex here: {error}.") from error
 
 
 def _broker_version() -> str:

@@ -53,7 +53,7 @@ def test_an_expression_with_a_lone_surrogate_is_invalid():
 
 @pytest.mark.parametrize(
     "expression",
-    ["*", "a{99999999999}", "(?a)(?u)a", "[[a]b]", "[a&&b]", "(" * 5000 + ")" * 5000],
+    ["*", "a{99999999999}", "(?a)(?u)a", "${TOPIC}", "(?P<n>a)", "[a&&]", "[" * 5000, "(" * 5000],
     ids=lambda expression: expression[:15],
 )
 def test_settings_and_scripts_refuse_an_unusable_expression_with_their_own_error(expression):
@@ -83,6 +83,12 @@ def test_settings_and_scripts_refuse_an_unusable_expression_with_their_own_error
         ("[(?<a]+", "(a", "P"),
         ("(?<name>[ab])(?<!b)", "a", "b"),
         (r"[a\[][]&]&&", "[]&&", "a"),
+        ("[[a]b]", "b", "ab]"),
+        ("[a-c&&[^b]]", "c", "b"),
+        ("[a||b~~]", "|", "c"),  # Python warns of these in a class
+        (r"\p{Lu}\p{IsLatin}", "Éé", "éé"),
+        (r"(?u)\w", "e", "é"),
+        ("a.", "ab", "a\r"),
     ],
 )
 def test_the_pattern_of_a_script_matches_as_in_java(expression, matching, other):
@@ -93,3 +99,32 @@ def test_the_pattern_of_a_script_matches_as_in_java(expression, matching, other)
 def test_the_groups_of_a_header_separator_do_not_become_headers():
     reader = LineReader({"parse.headers": "true", "headers.separator": "(;)|(?<plus>[+])"})
     assert reader.record("a:1;b:2+c:3\tv").headers == [("a", b"1"), ("b", b"2"), ("c", b"3")]
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        r"^CN=([\w-.]+).*/$1",
+        r"^(?i)cn=([^,]+).*/$1",
+        r"\QCN=\E([^,]+).*\z/$1",
+        r"CN=\h*(?<all>a(?<n>p)\k<n>[^,]+).*/${all}",
+    ],
+)
+def test_a_mapping_rule_in_javas_syntax_maps_as_in_kafka(rule):
+    assert PrincipalRules(f"RULE:{rule}/,DEFAULT").apply("CN=app.one,OU=Shop") == "app.one"
+
+
+def test_a_group_that_may_capture_other_text_than_in_java_is_refused_only_if_it_is_used():
+    assert PrincipalRules("RULE:CN=(a)(b*)*/$1/").apply("CN=ab") == "a"
+    with pytest.raises(ValueError, match="group 2 is not supported: it is in a repeated group"):
+        PrincipalRules("RULE:CN=(a)(b*)*/$2/")
+
+
+@pytest.mark.parametrize(
+    ("expression", "cause"),
+    [("a++a", "possessive"), (r"a$\s", "line break"), (r"\x{10ffff}" * 99, "too large")],
+    ids=["possessive", "end", "size"],
+)
+def test_a_client_metrics_pattern_beyond_re2_is_refused_with_the_cause(expression, cause):
+    with pytest.raises(ConfigError, match=cause):
+        match_patterns(ClientMetricsConfig({"match": f"client_id={expression}"}))

@@ -260,7 +260,7 @@ def test_a_client_metrics_pattern_in_java_regex_syntax_is_accepted(pattern: str)
 
 
 @pytest.mark.parametrize(
-    "pattern", ["(?<!c)b", "a(?!c).", "(?!c).|b", "(?!c)?.", "a(?i).(?<!c)", r"(a)\1"]
+    "pattern", ["(?<!c)b", "a(?!c).", "(?!c).|b", "(?!c)?.", "(?>a)", r"(a)\1"]
 )
 def test_a_pattern_that_needs_backtracking_is_refused_with_the_reason(pattern: str) -> None:
     problem = ConfigSchema(BrokerConfig()).check(METRICS, "m", {"match": f"client_id={pattern}"})

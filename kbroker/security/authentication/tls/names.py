@@ -13,7 +13,7 @@ from cryptography import x509
 from cryptography.x509.oid import NameOID
 
 from kbroker.common.patterns import PatternError
-from kbroker.config.parsers.java_patterns import compile_trusted
+from kbroker.config.parsers.java_patterns import compile_trusted, replace_all
 from kbroker.security.authentication.errors import AuthenticationError
 
 from . import der
@@ -85,29 +85,38 @@ class _Rule:
     case: str
 
     def apply(self, name: str) -> str:
-        mapped = self.pattern.sub(
-            lambda match: _REFERENCE.sub(lambda each: _expand(each, match), self.replacement), name
-        )
+        def expand(match: re.Match[str]) -> str:
+            return _REFERENCE.sub(lambda each: _expand(each, match), self.replacement)
+
+        mapped = replace_all(self.pattern, name, expand)
         return {"L": mapped.lower(), "U": mapped.upper()}.get(self.case, mapped)
 
 
 def _expand(reference: re.Match[str], match: re.Match[str]) -> str:
+    number, text = _resolve(reference, match.re)
+    return text if number is None else (match[number] or "") + text
+
+
+def _resolve(reference: re.Match[str], pattern: re.Pattern[str]) -> tuple[int | None, str]:
+    """Return the group that a part of a replacement names, if any, and the text after it."""
     escaped, digits, group_name = reference.groups()
-    if digits is None:
-        return escaped or match[group_name] or ""
+    if escaped:
+        return None, escaped
+    if group_name:
+        if group_name not in pattern.groupindex:
+            raise PatternError(f"it has no group named {group_name}")
+        return pattern.groupindex[group_name], ""
     # Java takes as many digits as name a group. Kafka keeps a reference to no group as text.
     for size in range(len(digits), 0, -1):
-        if int(digits[:size]) <= match.re.groups:
-            return (match[int(digits[:size])] or "") + digits[size:]
-    return reference[0]
+        if int(digits[:size]) <= pattern.groups:
+            return int(digits[:size]), digits[size:]
+    return None, reference[0]
 
 
 def _compile(java_pattern: str, replacement: str) -> re.Pattern[str]:
     try:
         pattern = compile_trusted(java_pattern)
+        numbers = (_resolve(each, pattern)[0] for each in _REFERENCE.finditer(replacement))
+        return compile_trusted(java_pattern, used_groups=set(filter(None, numbers)))
     except PatternError as error:
         raise ValueError(f"{java_pattern!r} is not a supported pattern: {error}") from error
-    for *_, group_name in _REFERENCE.findall(replacement):
-        if group_name and group_name not in pattern.groupindex:
-            raise ValueError(f"{java_pattern!r} has no group named {group_name}")
-    return pattern

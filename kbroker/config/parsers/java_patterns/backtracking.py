@@ -1,0 +1,146 @@
+"""Runs a Java expression with Python's `re`, which has lookaround and groups."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Final, TypeGuard
+
+from kbroker.common.patterns import PatternError
+
+from .parser import parse
+from .sets import class_text
+from .tree import LOOKAROUND, Anchor, Group, Node, OneOf, Reference, Repeat, can_be_empty, walk
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator
+
+_REFERENCE_MAX: Final = 99  # Python reads three digits as an octal escape
+_LINE_END: Final = r"[\n\r\x85\u2028\u2029]"
+_NOT_IN_CRLF: Final = r"(?!(?<=\r)\n)"
+_ANCHORS: Final = {
+    "A": r"\A",
+    "z": r"\Z",
+    "b": r"\b",
+    "B": r"(?!\b)",  # before Python 3.14, \B does not match an empty text
+    "Z": rf"{_NOT_IN_CRLF}(?=(?:\r\n|{_LINE_END})?\Z)",
+    "$": rf"{_NOT_IN_CRLF}(?={_LINE_END}|\Z)",
+    "^": rf"{_NOT_IN_CRLF}(?:\A|(?<={_LINE_END}))(?!\Z)",
+}
+_UNIX_ANCHORS: Final = _ANCHORS | {"Z": "$", "$": "(?m:$)", "^": r"(?m:^)(?!\Z)"}
+
+
+def compile_trusted(expression: str, used_groups: Collection[int] = ()) -> re.Pattern[str]:
+    """Compile a Java expression from the user's own file or command line. Raises PatternError.
+
+    The result backtracks, so it is not for requests. Only `used_groups` are sure to capture what
+    they do in Java.
+    """
+    root = parse(expression)
+    referenced = {each.number for each in walk(root) if isinstance(each, Reference)}
+    if max(referenced, default=0) > _REFERENCE_MAX:
+        raise PatternError(f"a backreference beyond group {_REFERENCE_MAX} is not supported")
+    for number, place in _unreliable_groups(root):
+        if number in referenced or number in used_groups:
+            raise PatternError(f"a reference to group {number} is not supported: it is {place}")
+    try:
+        return re.compile(_text(root), re.ASCII)
+    except re.error as error:
+        raise PatternError(error.msg) from error  # its position is in the translation
+
+
+def replace_all(pattern: re.Pattern[str], text: str, expand: Callable[[re.Match[str]], str]) -> str:
+    """Replace each match, as Java's `String.replaceAll` does."""
+    parts, end = [], 0
+    for found in _find_all(pattern, text):
+        parts += [text[end : found.start()], expand(found)]
+        end = found.end()
+    return "".join(parts) + text[end:]
+
+
+def split(pattern: re.Pattern[str], text: str) -> list[str]:
+    """Split as Java's `Pattern.split` does: without groups, and without empty parts at the end."""
+    parts, end = [], 0
+    for found in _find_all(pattern, text):
+        if found.end() > 0:
+            parts.append(text[end : found.start()])
+            end = found.end()
+    parts.append(text[end:])
+    while text and parts and not parts[-1]:
+        parts.pop()
+    return parts
+
+
+def _find_all(pattern: re.Pattern[str], text: str) -> Iterator[re.Match[str]]:
+    """Yield the matches. After an empty one Java moves on, where Python looks for a longer one."""
+    position = 0
+    while position <= len(text) and (found := pattern.search(text, position)):
+        yield found
+        position = found.end() + (not found[0])
+
+
+def _unreliable_groups(root: Group) -> Iterator[tuple[int, str]]:
+    """Yield the groups in which Java or Python may keep the text of an abandoned attempt."""
+    for node in walk(root):
+        inner = walk(node)
+        match node:
+            case Group(kind) if kind in (*LOOKAROUND, "?>"):
+                if _always_captures(node, root):
+                    continue
+                place = "in lookaround or an atomic group that a match can bypass"
+            case Repeat(mode="+"):
+                place = "under a possessive quantifier"
+            case Repeat(least=0, most=1):
+                continue
+            case Repeat(body) if can_be_empty(body):
+                place = "in a repeated group that can be empty"
+            case Repeat(body) if _has_no_choice(body):
+                inner = (each for each in inner if each is not body)
+                place = "inside a repeated group of fixed length"
+            case _:
+                continue
+        yield from ((each.number, place) for each in inner if _captures(each))
+
+
+def _captures(node: Node) -> TypeGuard[Group]:
+    return isinstance(node, Group) and node.number > 0
+
+
+def _always_captures(group: Group, root: Group) -> bool:
+    """Return True if every match of `root` passes through all capturing groups in `group`."""
+    certain = {each.number for each in _certain_groups(root)}
+    return all(each.number in certain for each in walk(group) if _captures(each))
+
+
+def _certain_groups(node: Node) -> Iterator[Group]:
+    if isinstance(node, Group) and not node.kind.endswith("!"):
+        yield node
+        if len(node.branches) == 1:
+            for each in node.branches[0]:
+                yield from _certain_groups(each)
+
+
+def _has_no_choice(node: Node) -> bool:
+    match node:
+        case Repeat():
+            return node.least == node.most and _has_no_choice(node.body)
+        case Group() if node.kind not in LOOKAROUND:
+            return len(node.branches) == 1 and all(map(_has_no_choice, node.branches[0]))
+        case _:
+            return True
+
+
+def _text(node: Node) -> str:
+    match node:
+        case OneOf():
+            return class_text(node.characters, r"\U{:08x}".format)
+        case Anchor():
+            return f"(?:{(_UNIX_ANCHORS if node.has_unix_lines else _ANCHORS)[node.kind]})"
+        case Reference():
+            return rf"(?{'i' if node.ignores_case else ''}:\{node.number})"
+        case Group():
+            return f"({node.kind}{'|'.join(''.join(map(_text, each)) for each in node.branches)})"
+        case Repeat(mode="+"):
+            # Python's own possessive quantifiers are faulty in early releases of 3.11.
+            return f"(?>(?>{_text(node.body)}){node.counts})"
+        case Repeat():
+            return f"{_text(node.body)}{node.counts}{node.mode}"
