@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 
-from priority import DeadlockError, MissingStreamError, TooManyStreamsError
+from priority.priority import DeadlockError, MissingStreamError, TooManyStreamsError
 
 
 class RoundRobin:
