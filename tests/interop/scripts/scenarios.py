@@ -49,6 +49,7 @@ def topics(run):
         --list --topic "orders, tuned"
         --list --topic order
         --list --topic "("
+        --list --topic '${TOPIC}'
         --describe
         --describe --topic orders
         --describe --topic missing
