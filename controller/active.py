@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Final, TypeVar
 import trio
 
 from kbroker.common.stall_guard import StallGuard
-from kbroker.common.steps import STEP_COST_MAX, converted
+from kbroker.turns.driver import Turns
+from kbroker.turns.steps import converted
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .bootstrap import first_records, late_records
@@ -37,10 +38,10 @@ from .state.result import Result
 from .state.sessions import BrokerSessions
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Awaitable, Callable, Sequence
     from random import Random
 
-    from kbroker.common.steps import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message, Request
 
     from .channel import Caller
@@ -63,6 +64,15 @@ FENCED_A_TURN_MAX: Final = 100
 # Retry delay after a write fails on a full disk. Unless it is the only voter, the leader has
 # resigned by then.
 WRITE_RETRY_MS: Final = 1_000
+
+
+class _DecisionTurns(Turns):
+    def __init__(self, pause: Callable[[], Awaitable[None]]) -> None:
+        super().__init__()
+        self._pause = pause
+
+    async def _wait(self) -> None:
+        await self._pause()
 
 
 class ActiveController:
@@ -205,21 +215,17 @@ class ActiveController:
 
     async def _in_turns(self, steps: Steps[T]) -> T:
         """Return the result of the steps. Raises RequestError if leadership is lost in a pause."""
-        cost = 0
         try:
-            while True:
-                cost += next(steps)
-                if cost >= STEP_COST_MAX:
-                    cost, self._is_decision_paused = 0, True
-                    await trio.lowlevel.checkpoint()
-                    self._check_active()
-        except StopIteration as end:
-            result: T = end.value
-            return result
+            return await _DecisionTurns(self._pause_decision).run(steps)
         finally:
             self._is_decision_paused = False
             if self._has_put_off_writes:
                 self._driver.wake()
+
+    async def _pause_decision(self) -> None:
+        self._is_decision_paused = True
+        await trio.lowlevel.checkpoint()
+        self._check_active()
 
     def _check_active(self) -> None:
         if not self.can_write:

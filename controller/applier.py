@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 import trio
 
-from kbroker.common.steps import ENTRIES_A_STEP
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .image.delta import ImageDelta
@@ -211,11 +211,9 @@ def _records(batch: LogBatch) -> Iterable[Message]:
 
 async def _decode_in_turns(batches: list[LogBatch]) -> list[tuple[LogBatch, list[Message]]]:
     decoded: list[tuple[LogBatch, list[Message]]] = [(batch, []) for batch in batches]
-    count = 0
+    turns = Turns()
     for batch, records in decoded:
         for record in _records(batch):
             records.append(record)
-            count += 1
-            if count % ENTRIES_A_STEP == 0:
-                await trio.lowlevel.checkpoint()
+            await turns.step()
     return decoded

@@ -29,7 +29,7 @@ from .state.brokers import note_heartbeat, note_registration
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from kbroker.common.steps import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message
 
     from .context import DecisionContext, QuorumContext

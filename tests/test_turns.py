@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.broker.partitions.turns import Turns
 from kbroker.storage.disk.os_disk import OsDisk
+from kbroker.turns.driver import Turns
 
 from .conftest import turns
-from .turns import ROOT, TURN_S_MAX, user_time
+from .turns import ROOT, TURN_S_MAX, VIRTUAL_TURN_STEPS, user_time
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -33,7 +33,7 @@ def steady_machine(monkeypatch):
 async def found(work: Callable[[], object], *, code="work()") -> str:
     """Run `code` in a task that appears to be the broker's, and return the reported faults."""
     assert not turns.faults
-    names = {"work": work, "turn": Turns()}
+    names = {"work": work, "turn": Turns(ordinary=0)}
     text = f"async def serve():\n {code}"
     exec(compile(text, f"{ROOT}/kbroker/broker/server/server.py", "exec"), names)
     async with trio.open_nursery() as nursery:
@@ -59,15 +59,13 @@ async def test_a_task_that_holds_the_event_loop_too_long_is_reported() -> None:
     assert await found(lambda: compute(TURN_S_MAX / 4)) == ""
 
 
-async def test_in_virtual_time_each_step_of_a_timed_turn_is_measured_by_itself(mock_clock):
-    steps = "for _ in range(8): work(); await turn.spend_time()"
+async def test_in_virtual_time_a_turn_ends_after_a_number_of_steps(mock_clock):
+    steps = f"for _ in range(8): work(); [await turn.step() for _ in range({VIRTUAL_TURN_STEPS})]"
     assert await found(lambda: compute(TURN_S_MAX / 4), code=steps) == ""
-    for code in ("work(); await turn.spend_time()", "await turn.spend_time(); work()"):
-        assert "serve: a turn of " in await found(lambda: compute(TURN_S_MAX * 2), code=code)
 
 
-async def test_in_real_time_the_steps_of_a_timed_turn_add_up():
-    steps = "for _ in range(8): work(); await turn.spend_time(60)"
+async def test_the_steps_of_one_turn_add_up(mock_clock):
+    steps = "for _ in range(8): work(); await turn.step()"
     assert "serve: a turn of " in await found(lambda: compute(TURN_S_MAX / 4), code=steps)
 
 

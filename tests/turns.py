@@ -25,7 +25,6 @@ import trio
 import trio.testing
 from _pytest.assertion.rewrite import AssertionRewritingHook
 
-from kbroker.broker.partitions.turns import Turns as BrokerTurns
 from kbroker.storage.disk.os_disk import OsDisk, OsFile
 from kbroker.turns import driver
 
@@ -183,18 +182,6 @@ class Turns(trio.abc.Instrument):
 
         return call
 
-    def _stepping(self, next_step: Callable[..., Any]) -> Callable[..., Any]:
-        """Measure each step of timed work by itself in virtual time, where the turn never ends."""
-
-        def call(timed: BrokerTurns, *turn_s: float) -> Any:
-            task = self._turn.task
-            if task and isinstance(trio.lowlevel.current_clock(), trio.testing.MockClock):
-                self.after_task_step(task)
-                self.before_task_step(task)
-            return next_step(timed, *turn_s)
-
-        return call
-
     def watch(self) -> None:
         """Watch every event loop that this process starts from now on. This cannot be undone."""
         driver.current_time = TurnClock().current_time
@@ -214,7 +201,6 @@ class Turns(trio.abc.Instrument):
         # kbroker is a pytest plugin, so pytest's own loader imports its modules.
         for loader in (SourceFileLoader, AssertionRewritingHook):
             loader.exec_module = self._importing(loader.exec_module)
-        BrokerTurns.spend_time = self._stepping(BrokerTurns.spend_time)
         sys.addaudithook(audit)
         gc.callbacks.append(self._collects)
         for owner, name in WAITING_FUNCTIONS:

@@ -20,7 +20,9 @@ from .message import Message
 from .schema import check_version
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Hashable
+    from collections.abc import Callable, Hashable
+
+    from kbroker.turns.steps import Steps
 
     from .limits import Limits
     from .message import Blob
@@ -73,10 +75,10 @@ def chunk_encoder(cls: type[M], version: int) -> Callable[[M], list[bytes | Blob
 
 
 def decode_in_steps(
-    cls: type[M], version: int, buffer: Buffer, position: int, limits: Limits, step_cost: int
-) -> Generator[int, None, M]:
-    """Decode as `decoder` does without `exact`, and yield `step_cost` for each array element."""
-    read, wanted = _reader(cast("Hashable", cls), version, False, limits, step_cost)
+    cls: type[M], version: int, buffer: Buffer, position: int, limits: Limits
+) -> Steps[M]:
+    """Decode as `decoder` does without `exact`, in steps whose entries are array elements."""
+    read, wanted = _reader(cast("Hashable", cls), version, False, limits, True)
     try:
         message: M = yield from read(wanted(buffer), position)
     except _MALFORMED as error:
@@ -84,11 +86,9 @@ def decode_in_steps(
     return message
 
 
-def encode_in_steps(
-    message: Message, version: int, step_cost: int
-) -> Generator[int, None, list[bytes | Blob]]:
-    """Encode as `encode_chunks` does, and yield `step_cost` for each array element."""
-    write = _writer(cast("Hashable", type(message)), version, step_cost)
+def encode_in_steps(message: Message, version: int) -> Steps[list[bytes | Blob]]:
+    """Encode as `encode_chunks` does, in steps whose entries are array elements."""
+    write = _writer(cast("Hashable", type(message)), version, True)
     try:
         chunks: list[bytes | Blob] = yield from write(message)
     except _INVALID as error:
@@ -98,29 +98,29 @@ def encode_in_steps(
 
 @cache
 def _reader(
-    cls: type[Message], version: int, exact: bool, limits: Limits, step_cost: int | None
+    cls: type[Message], version: int, exact: bool, limits: Limits, in_steps: bool
 ) -> tuple[Any, Any]:
     """Return the generated function, and the type of buffer that it reads."""
     from .compile_decoder import decoder_source, has_records
 
     check_version(cls, version)
-    source = decoder_source(cls, version, exact, limits, step_cost)
+    source = decoder_source(cls, version, exact, limits, in_steps)
     read = source.function("decode", f"<{cls.__name__} {version} decoder>")
     return read, memoryview if has_records(cls) else bytes
 
 
 @cache
-def _writer(cls: type[Message], version: int, step_cost: int | None) -> Any:
+def _writer(cls: type[Message], version: int, in_steps: bool) -> Any:
     from .compile_encoder import encoder_source
 
     check_version(cls, version)
-    source = encoder_source(cls, version, step_cost)
+    source = encoder_source(cls, version, in_steps)
     return source.function("encode", f"<{cls.__name__} {version} encoder>")
 
 
 @cache
 def _decoder(cls: type[Message], version: int, exact: bool, limits: Limits) -> Any:
-    read, wanted = _reader(cast("Hashable", cls), version, exact, limits, None)
+    read, wanted = _reader(cast("Hashable", cls), version, exact, limits, False)
 
     def decode(buffer: Buffer, position: int = 0) -> Message:
         try:
@@ -134,7 +134,7 @@ def _decoder(cls: type[Message], version: int, exact: bool, limits: Limits) -> A
 
 @cache
 def _chunk_encoder(cls: type[Message], version: int) -> Any:
-    write = _writer(cast("Hashable", cls), version, None)
+    write = _writer(cast("Hashable", cls), version, False)
 
     def encode_chunks(message: Message) -> list[bytes | Blob]:
         try:

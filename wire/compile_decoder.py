@@ -39,25 +39,25 @@ def decoder_source(
     version: int,
     exact: bool = True,
     limits: Limits = NO_LIMITS,
-    step_cost: int | None = None,
+    in_steps: bool = False,
 ) -> Source:
     """Generate `decode(buffer, position) -> message`, with no trailing bytes if `exact`.
 
     `buffer` is bytes, or a memoryview for classes with records (`has_records`). The generated
     function raises ProtocolError, struct.error or IndexError for malformed bytes.
     """
-    return _DecoderText(cls, version, exact, limits, step_cost).source
+    return _DecoderText(cls, version, exact, limits, in_steps).source
 
 
 class _DecoderText:
     def __init__(
-        self, cls: type[Message], version: int, exact: bool, limits: Limits, step_cost: int | None
+        self, cls: type[Message], version: int, exact: bool, limits: Limits, in_steps: bool
     ) -> None:
         self.version = version
         self.limits = limits
         # Slices of bytes decode faster than those of a memoryview, so only records call for one.
         self.is_view = has_records(cls)
-        self.source = Source(step_cost)
+        self.source = Source(in_steps)
         self.pending: list[tuple[str, str]] = []  # (struct format, target) not yet unpacked
         source = self.source
         source.name("new", object.__new__)
@@ -65,7 +65,7 @@ class _DecoderText:
         source.name("bad_length", _bad_length)
         source.line("def decode(b, p):")
         with source.block():
-            source.step()
+            source.first_step()
             source.line("end = len(b)")
             self.struct(cls, "m", is_flexible(cls, version))
             self.flush()

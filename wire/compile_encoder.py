@@ -24,28 +24,28 @@ if TYPE_CHECKING:
 PIECES_A_CHUNK: Final = 8192
 
 
-def encoder_source(cls: type[Message], version: int, step_cost: int | None = None) -> Source:
+def encoder_source(cls: type[Message], version: int, in_steps: bool = False) -> Source:
     """Generate `encode(message) -> chunks`.
 
     The generated function raises EncodeError, struct.error, UnicodeEncodeError, TypeError or
     AttributeError for an invalid message.
     """
-    return _EncoderText(cls, version, step_cost).source
+    return _EncoderText(cls, version, in_steps).source
 
 
 class _EncoderText:
-    def __init__(self, cls: type[Message], version: int, step_cost: int | None) -> None:
+    def __init__(self, cls: type[Message], version: int, in_steps: bool) -> None:
         self.version = version
-        self.source = Source(step_cost)
+        self.source = Source(in_steps)
         self.pending: list[tuple[str, str]] = []  # (struct format, expression) not yet packed
-        self.has_chunks = has_records(cls) or step_cost is not None
+        self.has_chunks = has_records(cls) or in_steps
         source = self.source
         source.name("join", b"".join)
         source.name("one_byte", varint.ONE_BYTE)
         source.name("unsigned", varint.encode_unsigned)
         source.line("def encode(m):")
         with source.block():
-            source.step()
+            source.first_step()
             source.line("out = []")
             source.line("w = out.append")
             if self.has_chunks:
@@ -53,7 +53,7 @@ class _EncoderText:
             self.struct(cls, "m", is_flexible(cls, version))
             self.flush()
             if self.has_chunks:
-                source.line("if out or not chunks:" if step_cost is not None else "if out:")
+                source.line("if out or not chunks:" if in_steps else "if out:")
                 source.line("    chunks.append(join(out))")
                 source.line("return chunks")
             else:
@@ -204,7 +204,7 @@ class _EncoderText:
             return
         inner = source.fresh("o")
         # The count is written, and the list's owner may change it during a pause.
-        elements = value if source.step_cost is None else f"tuple({value})"
+        elements = f"tuple({value})" if source.in_steps else value
         source.line(f"for {inner} in {elements}:")
         with source.block():
             if not isinstance(field.element, str):
@@ -214,7 +214,7 @@ class _EncoderText:
             else:
                 self.text_or_bytes(field, inner, flexible, False)
             self.flush()
-            if source.step_cost is not None:
+            if source.in_steps:
                 source.line(f"if len(out) >= {PIECES_A_CHUNK}:")
                 source.line("    chunks.append(join(out))")
                 source.line("    out.clear()")

@@ -3,30 +3,27 @@
 from __future__ import annotations
 
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any
+
+from kbroker.turns.steps import ENTRIES_A_STEP, Steps
 
 from .schema import fields_of
 
-if TYPE_CHECKING:
-    from collections.abc import Generator
 
-_STRUCTS_A_STEP: Final = 256
-
-
-def free_in_steps(structs: list[Any], struct_cost: int) -> Generator[int, None, None]:
-    """Empty a list of structs, and yield `struct_cost` for each struct in them.
+def free_in_steps(structs: list[Any]) -> Steps[None]:
+    """Empty a list of structs.
 
     A struct's elements take its place in the list, and so outlive it. No struct is changed, because
     something else may still refer to it.
     """
     while structs:
-        for _ in range(_STRUCTS_A_STEP):
+        for _ in range(ENTRIES_A_STEP):
             if not structs:
                 return
             struct = structs.pop()
             for name in struct_arrays(struct.__class__):
                 structs += getattr(struct, name) or ()
-        yield _STRUCTS_A_STEP * struct_cost
+        yield ENTRIES_A_STEP
 
 
 @cache

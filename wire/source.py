@@ -6,6 +6,8 @@ import struct
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
+from kbroker.turns.steps import ENTRIES_A_STEP
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -13,9 +15,9 @@ if TYPE_CHECKING:
 class Source:
     """Lines with an indent, fresh variable names, and the globals the text refers to."""
 
-    def __init__(self, step_cost: int | None = None) -> None:
-        """Start an empty text. With `step_cost`, it becomes a generator: see `step`."""
-        self.step_cost = step_cost
+    def __init__(self, in_steps: bool = False) -> None:
+        """Start an empty text. With `in_steps`, it becomes a generator: see `step`."""
+        self.in_steps = in_steps
         self.lines: list[str] = []
         self.names: dict[str, object] = {}
         self.indent = 0
@@ -24,10 +26,18 @@ class Source:
     def line(self, text: str) -> None:
         self.lines.append("    " * self.indent + text)
 
+    def first_step(self) -> None:
+        """Begin the function as a generator, if it is to run in steps."""
+        if self.in_steps:
+            self.line("yield")
+            self.line("elements = 0")
+
     def step(self) -> None:
-        """Let the caller pause here, if the function is to run in steps."""
-        if self.step_cost is not None:
-            self.line(f"yield {self.step_cost}")
+        """Count an array element, and let the caller pause after each ENTRIES_A_STEP of them."""
+        if self.in_steps:
+            self.line(f"if (elements := elements + 1) == {ENTRIES_A_STEP}:")
+            self.line("    yield elements")
+            self.line("    elements = 0")
 
     @contextmanager
     def block(self) -> Iterator[None]:

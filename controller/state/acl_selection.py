@@ -10,13 +10,13 @@ from itertools import compress
 from typing import TYPE_CHECKING, TypeAlias
 
 from kbroker.common.security.acl import WILDCARD, AclOperation, AclResource, PatternType, Permission
-from kbroker.common.steps import ENTRY_COST
+from kbroker.turns.steps import ENTRIES_A_STEP
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.common.security.acl import Acl
-    from kbroker.common.steps import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 _Values: TypeAlias = tuple[int | str | None, ...]  # in the order of the fields of `Acl`
@@ -30,7 +30,7 @@ def select(
     for acl in acls:
         if acl.pattern_type == PatternType.PREFIXED:
             prefixes.setdefault(len(acl.resource_name), set()).add(acl.resource_name)
-        yield ENTRY_COST
+        yield
     passes: dict[tuple[bool, ...], dict[_Values, list[int]]] = {}
     selections = []
     for wanted in filters:
@@ -42,12 +42,14 @@ def select(
                 passes.setdefault(fixed, {}).setdefault(tuple(compress(values, fixed)), [])
             )
         selections.append(lists)
-        yield (len(lists) + len(prefixes)) * ENTRY_COST
+        yield len(lists) + len(prefixes)
     for fixed, by_values in passes.items():
         for position, acl in enumerate(acls):
             if (positions := by_values.get(tuple(compress(acl, fixed)))) is not None:
                 positions.append(position)
-            yield ENTRY_COST
+            if (position + 1) % ENTRIES_A_STEP == 0:
+                yield ENTRIES_A_STEP
+        yield len(acls) % ENTRIES_A_STEP
     return selections
 
 

@@ -14,8 +14,8 @@ from kbroker.common.security.acl import (
     Permission,
 )
 from kbroker.common.security.hosts import parse_address, parse_range
-from kbroker.common.steps import CHANGE_COST, ENTRY_COST, converted
 from kbroker.controller.features import CIDR_HOSTS_SINCE
+from kbroker.turns.steps import converted
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_acls import (
     AclCreation,
@@ -40,8 +40,8 @@ from .result import Result
 
 if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
-    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
+    from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message
 
 TWO_PHASE_COMMIT = "transaction.two.phase.commit.enable"  # came with the operation (KIP-939)
@@ -58,11 +58,11 @@ def decide_create_acls(
         (a.resource_type, a.pattern_type, a.resource_name, a.principal) for a in acls
     ):
         present.update((yield from converted(context.image.kept.acls.of_principal(*key), Acl.of)))
-        yield ENTRY_COST
+        yield
     records: list[Message] = []
     results: list[AclCreationResult] = []
     for acl in acls:
-        yield CHANGE_COST
+        yield
         try:
             _check_acl(acl, context.settings.release)
             _check_host(acl.host, context)
@@ -92,7 +92,7 @@ def decide_delete_acls(
         total = sum(map(len, lists))
         selected = sorted(chain(*lists)) if total <= RECORDS_A_REQUEST_MAX else []
         new = [each for each in selected if each not in removed]
-        yield CHANGE_COST + len(selected) * ENTRY_COST
+        yield 1 + len(selected)
         problem = _filter_problem(wanted, context.settings.release)
         if max(total, len(removed) + len(new)) > RECORDS_A_REQUEST_MAX:
             problem = (
@@ -108,7 +108,7 @@ def decide_delete_acls(
             removed[position] = DeleteAclsMatchingAcl(
                 error_message=None, **acls[position]._asdict()
             )
-            yield ENTRY_COST
+            yield
         matching = [removed[each] for each in selected]
         results.append(DeleteAclsFilterResult(error_message=None, matching_acls=matching))
     records = tuple(RemoveAccessControlEntryRecord(id=ids[each]) for each in removed)

@@ -6,7 +6,6 @@ import math
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from kbroker.common.security.hosts import parse_quota_address
-from kbroker.common.steps import CHANGE_COST, converted
 from kbroker.controller.quota_entities import (
     CLIENT_KEYS,
     CONNECTION_CREATION_RATE,
@@ -15,6 +14,7 @@ from kbroker.controller.quota_entities import (
     IP,
     PRODUCER_BYTE_RATE,
 )
+from kbroker.turns.steps import converted
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
@@ -31,9 +31,9 @@ from .result import Result
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.plain_records import KeptRecords
+    from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message
 
 Entity: TypeAlias = tuple[tuple[str, str | None], ...]
@@ -54,7 +54,7 @@ def decide_alter_client_quotas(
     records: list[Message] = []
     problems: dict[Entity, str | None] = {}
     for entry in request.entries:
-        yield CHANGE_COST
+        yield
         entity = tuple(
             sorted({each.entity_type: each.entity_name for each in entry.entity}.items())
         )

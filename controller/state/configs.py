@@ -13,7 +13,6 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from kbroker.common.containment import refusal
-from kbroker.common.steps import CHANGE_COST, ENTRY_COST
 from kbroker.controller.bootstrap import MIN_INSYNC_REPLICAS
 from kbroker.controller.features import CORDONED_DIRECTORIES_SINCE
 from kbroker.controller.topic_names import invalid_topic_name
@@ -33,10 +32,10 @@ from .result import Result
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
-    from kbroker.common.steps import Steps
     from kbroker.controller.channel import Caller
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
+    from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message
     from kbroker.wire.messages.incremental_alter_configs import (
         AlterableConfig,
@@ -102,7 +101,7 @@ def _decide(
     records: list[Message] = []
     errors: list[tuple[ErrorCode, str | None]] = []
     for resource in resources:
-        yield CHANGE_COST + len(resource.configs) * ENTRY_COST
+        yield 1 + len(resource.configs)
         code, message = ErrorCode.NONE, None
         try:
             check_mentions(resource, mentions)

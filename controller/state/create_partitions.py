@@ -9,7 +9,6 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.containment import refusal
-from kbroker.common.steps import CHANGE_COST, ENTRY_COST
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsResponse,
@@ -27,9 +26,9 @@ from .placement import PlacementError, place_replicas
 from .result import Result
 
 if TYPE_CHECKING:
-    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage, TopicImage
+    from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message
     from kbroker.wire.messages.create_partitions import (
         CreatePartitionsRequest,
@@ -57,7 +56,7 @@ def decide_create_partitions(
     records: list[Message] = []
     quota = MutationQuota(context, refuses_since=3)
     for topic in once:
-        yield CHANGE_COST
+        yield
         try:
             made = yield from _grow(context, topic)
             quota.charge(len(made))
@@ -122,7 +121,7 @@ def _grow(context: DecisionContext, asked: CreatePartitionsTopic) -> Steps[list[
     records: list[Message] = []
     for partition_id, replicas in enumerate(_assign(context, topic, asked), present):
         records.append(new_partition(image, topic.topic_id, partition_id, replicas))
-        yield ENTRY_COST
+        yield
     return records
 
 

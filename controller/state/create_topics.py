@@ -9,7 +9,6 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from kbroker.common.containment import refusal
-from kbroker.common.steps import CHANGE_COST, ENTRY_COST
 from kbroker.controller.image.parts import collision_key
 from kbroker.controller.topic_names import CLUSTER_METADATA, INTERNAL_TOPICS, invalid_topic_name
 from kbroker.wire.codes import ResourceType
@@ -39,10 +38,10 @@ from .result import Result
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.controller.settings import ControllerSettings
+    from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message
     from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
@@ -69,7 +68,7 @@ def decide_create_topics(
     try:
         _check_partition_bound(wanted, context.settings)
         for topic in wanted:
-            yield CHANGE_COST
+            yield
             if topic.name == CLUSTER_METADATA:
                 refused.append(
                     _refusal(
@@ -156,7 +155,7 @@ def _create(
     ]
     for partition_id, replicas in enumerate(assignments):
         records.append(new_partition(image, topic_id, partition_id, replicas))
-        yield ENTRY_COST
+        yield
     result = CreatableTopicResult(
         name=topic.name,
         topic_id=topic_id,

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_topics import DeletableTopicResult, DeleteTopicsResponse
@@ -18,9 +17,9 @@ from .mutation_quotas import MutationQuota
 from .result import Result
 
 if TYPE_CHECKING:
-    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 
 
@@ -94,7 +93,7 @@ class _Decision:
         for name in request.topic_names:
             names[name] = names.get(name, 0) + 1
         for topic in request.topics:
-            yield ENTRY_COST
+            yield
             if topic.name is not None and topic.topic_id != ZERO_UUID:
                 self._refuse(
                     topic.name,
@@ -119,7 +118,7 @@ class _Decision:
     def charge(self, quota: MutationQuota) -> Steps[None]:
         """Charge each deletion, and refuse those that exceed the quota."""
         for topic_id, name in list(self.doomed.items()):
-            yield ENTRY_COST
+            yield
             try:
                 quota.charge(len(self._image.topics[name].partitions))
             except RequestError as error:
@@ -130,7 +129,7 @@ class _Decision:
 
     def _read_ids(self, ids: dict[bytes, int]) -> Steps[None]:
         for topic_id, times in ids.items():
-            yield ENTRY_COST
+            yield
             topic = self._image.topics_by_id.get(topic_id)
             if times > 1:
                 self._refuse(None, topic_id, ErrorCode.INVALID_REQUEST, "Duplicate topic id.")
@@ -141,7 +140,7 @@ class _Decision:
 
     def _read_names(self, names: dict[str, int], ids: dict[bytes, int]) -> Steps[None]:
         for name, times in names.items():
-            yield ENTRY_COST
+            yield
             topic = self._image.topics.get(name)
             if times > 1:
                 self._refuse(name, ZERO_UUID, ErrorCode.INVALID_REQUEST, "Duplicate topic name.")

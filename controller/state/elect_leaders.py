@@ -8,7 +8,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.containment import refusal
-from kbroker.common.steps import CHANGE_COST
 from kbroker.controller.image.parts import NO_LEADER
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.elect_leaders import (
@@ -23,9 +22,9 @@ from .result import Result
 from .topic_settings import topic_min_isr
 
 if TYPE_CHECKING:
-    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage, TopicImage
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.elect_leaders import ElectLeadersRequest
     from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 
@@ -66,7 +65,7 @@ def decide_elect_leaders(
             ReplicaElectionResult(topic=name, partition_result=results)
         )
         for index in partitions:
-            yield CHANGE_COST
+            yield
             result = PartitionResult(partition_id=index, error_message=None)
             try:
                 records.append(_election(image, name, index, election, context.schema))

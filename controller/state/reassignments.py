@@ -8,7 +8,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.common.containment import refusal
-from kbroker.common.steps import CHANGE_COST
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsResponse,
@@ -33,9 +32,9 @@ from .topic_settings import allows_unclean_election, topic_min_isr
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage, TopicImage
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.alter_partition_reassignments import (
         AlterPartitionReassignmentsRequest,
         ReassignablePartition,
@@ -69,7 +68,7 @@ def decide_alter_partition_reassignments(
         answers: list[ReassignablePartitionResponse] = []
         response.responses.append(ReassignableTopicResponse(name=topic.name, partitions=answers))
         for target in topic.partitions:
-            yield CHANGE_COST
+            yield
             answer = ReassignablePartitionResponse(
                 partition_index=target.partition_index, error_message=None
             )

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.common.containment import refusal
 from kbroker.common.security.credentials import ITERATIONS_MAX, ITERATIONS_MIN, SCRAM_BY_CODE
-from kbroker.common.steps import CHANGE_COST
 from kbroker.controller.features import SCRAM_SINCE
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_user_scram_credentials import (
@@ -21,9 +20,9 @@ from kbroker.wire.records.remove_user_scram_credential_record import RemoveUserS
 from .result import Result
 
 if TYPE_CHECKING:
-    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
+    from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message
 
     Change = ScramCredentialDeletion | ScramCredentialUpsertion
@@ -37,7 +36,7 @@ def decide_alter_user_scram_credentials(
     errors: dict[str, RequestError] = {}
     changes: list[Change] = [*request.deletions, *request.upsertions]
     for change in changes:
-        yield CHANGE_COST
+        yield
         if records.pop(change.name, None) is not None:
             errors[change.name] = RequestError(
                 ErrorCode.DUPLICATE_RESOURCE,

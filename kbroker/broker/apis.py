@@ -146,6 +146,14 @@ APIS: tuple[Api, ...] = (
     _row(ApiKey.UNREGISTER_CONTROLLER, 0, 0, rule="cluster:alter"),
 )
 
+# Running clients send these all the time, and a task would add a third to the cost of a small one.
+# So their handlers may return either a response or something to await. No other handler does.
+HOT_APIS = (
+    *(ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.LIST_OFFSETS, ApiKey.METADATA),
+    *(ApiKey.OFFSET_COMMIT, ApiKey.OFFSET_FETCH, ApiKey.HEARTBEAT, ApiKey.CONSUMER_GROUP_HEARTBEAT),
+    *(ApiKey.ADD_PARTITIONS_TO_TXN, ApiKey.ADD_OFFSETS_TO_TXN, ApiKey.END_TXN),
+)
+
 
 @cache
 def apis_of(release: Release) -> tuple[Api, ...]:

@@ -18,7 +18,6 @@ import trio
 from kbroker.common.java_order import hash_map_order, string_hash
 from kbroker.common.network.connection_info import java_host_address
 from kbroker.common.releases.release import DEFAULT
-from kbroker.common.steps import CHANGE_COST
 from kbroker.config.client_metrics import ClientMetricsConfig, match_patterns
 from kbroker.config.errors import ConfigError
 from kbroker.storage.record.crc import crc32c
@@ -36,7 +35,7 @@ if TYPE_CHECKING:
     from kbroker.common.releases.behaviour import Behaviour
     from kbroker.controller.image.delta import ImageDelta
     from kbroker.controller.image.metadata_image import MetadataImage
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
 
 log = logging.getLogger("kbroker.telemetry")
 
@@ -134,7 +133,7 @@ class Telemetry:
         for resource_type, name in delta.configs_changed:
             if resource_type != ResourceType.CLIENT_METRICS:
                 continue
-            yield CHANGE_COST
+            yield
             known = self._subscriptions.pop(name, None)
             values = self._image.configs.get((resource_type, name))
             if values:

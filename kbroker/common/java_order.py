@@ -44,15 +44,20 @@ def hash_map_order(keys: Collection[K], hash_of: Callable[[K], int], capacity: i
     This order decides where Kafka breaks a tie by taking the first key found. `capacity` is the
     argument of the map's constructor.
     """
+    return sorted(keys, key=hash_map_key(len(keys), hash_of, capacity))
+
+
+def hash_map_key(size: int, hash_of: Callable[[K], int], capacity: int = 16) -> Callable[[K], int]:
+    """Return the sort key of `hash_map_order` for a map with `size` keys."""
     table_size = 1
-    while table_size < capacity or len(keys) > table_size * 3 // 4:
+    while table_size < capacity or size > table_size * 3 // 4:
         table_size *= 2
 
     def bucket(key: K) -> int:
         value = hash_of(key) & _INT_MASK
         return (value ^ value >> 16) & table_size - 1
 
-    return sorted(keys, key=bucket)
+    return bucket
 
 
 def scala_set_order(keys: Collection[K], hash_of: Callable[[K], int]) -> list[K]:

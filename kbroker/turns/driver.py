@@ -37,7 +37,7 @@ class Turns:
     async def step(self, entries: int = 1) -> None:
         """Pause if the turn is over. A coroutine calls this where `Steps` would yield."""
         self._entries += entries
-        if self._is_over():
+        if self.is_over():
             await self.pause()
 
     async def run(self, steps: Steps[T]) -> T:
@@ -56,16 +56,17 @@ class Turns:
         await self._wait()
         self._ends_s = current_time() + TURN_S
 
-    async def _wait(self) -> None:
-        """Wait between two turns. A subclass may wait for more, or check what has changed."""
-        await trio.lowlevel.checkpoint()
-
-    def _is_over(self) -> bool:
+    def is_over(self) -> bool:
+        """Return True if it is time to pause."""
         if self._ends_s is not None:
             return current_time() >= self._ends_s
         if self._entries > self._ordinary:
             self._ends_s = current_time() + TURN_S
         return False
+
+    async def _wait(self) -> None:
+        """Wait between two turns. A subclass may wait for more, or check what has changed."""
+        await trio.lowlevel.checkpoint()
 
     def _advance(self, steps: Steps[T]) -> tuple[T] | None:
         """Run steps until the turn is over. Return their result in a tuple if they have ended."""
@@ -73,7 +74,7 @@ class Turns:
             while True:
                 entries = next(steps)
                 self._entries += 1 if entries is None else entries
-                if self._is_over():
+                if self.is_over():
                     return None
         except StopIteration as end:
             return (end.value,)

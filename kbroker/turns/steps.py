@@ -21,11 +21,11 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 R = TypeVar("R")
-Steps = Generator[int | None, None, T]
+Steps = Generator[Any, None, T]  # yields `int | None`, with which mypy refuses a bare `yield`
 
 ORDINARY_ENTRIES: Final = 128  # work of up to this size never pauses
 LARGE_ENTRIES: Final = 1024  # a response with more is large
-ENTRIES_A_STEP: Final = 32  # where one entry is too little work to read the clock for it
+ENTRIES_A_STEP: Final = 64  # where one entry is too little work to read the clock for it
 
 
 def at_once(steps: Steps[T]) -> T:

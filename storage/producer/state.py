@@ -22,6 +22,7 @@ from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import CorruptSnapshot, DiskFull, InvalidTransactionState
 from kbroker.storage.record.batch import CONTROL_MASK, INT64_MAX, TRANSACTIONAL_MASK
 from kbroker.storage.segment.transaction_index import AbortedTransaction
+from kbroker.turns.steps import ENTRIES_A_STEP
 
 from .append_checks import Duplicate, ProducerAppendInfo, check_sequence, old_epoch, prepare_marker
 from .snapshot import SnapshotFiles
@@ -38,7 +39,6 @@ if TYPE_CHECKING:
 logger = logging.getLogger("kbroker.storage.producer_state")
 
 CHANGED_MAX = 1000  # encoding them takes two or three milliseconds
-CHECKED_A_STEP = 10  # producers, for expiry
 _NEVER = INT64_MAX
 
 
@@ -345,7 +345,7 @@ class ProducerState:
             self._unchecked, self._oldest_timestamp = list(self._producers), _NEVER
         while self._unchecked:
             count = len(self._producers)
-            for producer_id in self._unchecked[-CHECKED_A_STEP:]:
+            for producer_id in self._unchecked[-ENTRIES_A_STEP:]:
                 entry = self._producers.get(producer_id)
                 if entry is None or entry.current_transaction_first_offset is not None:
                     continue
@@ -353,7 +353,7 @@ class ProducerState:
                     del self._producers[producer_id]
                 elif entry.last_timestamp < self._oldest_timestamp:
                     self._oldest_timestamp = entry.last_timestamp
-            del self._unchecked[-CHECKED_A_STEP:]
+            del self._unchecked[-ENTRIES_A_STEP:]
             yield count - len(self._producers)
 
     def expire(self, producer_id: int, now_ms: int) -> None:

@@ -30,7 +30,7 @@ from kbroker.controller.state.brokers import (
 from kbroker.controller.state.features import decide_update_features
 from kbroker.controller.state.sessions import BrokerSessions
 from kbroker.storage.log_dir.startup import open_log_dir
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from kbroker.wire.messages.broker_registration import (
     BrokerRegistrationRequest,

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.common.steps import ENTRIES_A_STEP
 from kbroker.controller.applier import Applier
 from kbroker.controller.image.delta import ImageDelta
 from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.controller.image.snapshot_delta import difference
 from kbroker.controller.raft.log import NewBatch
 from kbroker.controller.records import encode_records
+from kbroker.turns.steps import ORDINARY_ENTRIES
 from kbroker.wire.records.broker_registration_change_record import BrokerRegistrationChangeRecord
 from kbroker.wire.records.config_record import ConfigRecord
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord
@@ -23,6 +23,7 @@ from kbroker.wire.records.register_broker_record import RegisterBrokerRecord
 from kbroker.wire.records.remove_topic_record import RemoveTopicRecord
 from kbroker.wire.records.topic_record import TopicRecord
 from tests.kbroker.broker.turn_probe import at_each_turn
+from tests.turns import VIRTUAL_TURN_STEPS
 
 from .parts import Machine
 
@@ -69,8 +70,8 @@ async def test_records_are_applied_only_up_to_the_committed_offset() -> None:
     machine.directory.close()
 
 
-async def test_a_follower_decodes_a_large_batch_in_turns_and_applies_it_in_one() -> None:
-    machine, count = Machine(), 3 * ENTRIES_A_STEP
+async def test_a_follower_decodes_a_large_batch_in_turns_and_applies_it_in_one(mock_clock) -> None:
+    machine, count = Machine(), ORDINARY_ENTRIES + 3 * VIRTUAL_TURN_STEPS + 2
     machine.open()
     applier = Applier(machine.log, MetadataImage(), ImageDelta(), lambda: 0, lambda: None)
     for offsets in (range(1), range(1, 1 + count)):

@@ -16,6 +16,7 @@ from kbroker.client.records.reading import (
     MAX_TIMESTAMP,
     list_offsets,
 )
+from kbroker.turns.driver import Turns
 from tests.kit.reading import read_to_end
 
 from .simulator.cluster import NODE_WAIT_S, PORT, simulate
@@ -299,3 +300,18 @@ def test_a_simulation_that_never_sleeps_also_times_out() -> None:
 
     with pytest.raises(TimeoutError):
         simulate(story, started=(), limit_s=0.01)
+
+
+def test_the_seed_decides_which_steps_of_ordinary_work_pause():
+    def pauses(seed):
+        found = []
+
+        async def story(_):
+            found.extend(Turns().is_over() for _ in range(40))
+
+        simulate(story, seed=seed, started=())
+        return found
+
+    runs = [pauses(seed) for seed in range(20)]
+    assert {sum(each) for each in runs} > {0, 40}
+    assert runs == [pauses(seed) for seed in range(20)]

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import ENTRIES_A_STEP, at_once
 from kbroker.wire import codec, reference
 from kbroker.wire.errors import EncodeError, ProtocolError
 from kbroker.wire.limits import NO_LIMITS
@@ -47,23 +47,25 @@ def test_every_message_round_trips_and_the_compiled_and_reference_codecs_agree(
 def test_codecs_that_run_in_steps_agree_with_the_reference(cls, version):
     message = random_message(cls, version, random.Random(4))
     encoded = reference.encode(message, version)
-    assert b"".join(at_once(codec.encode_in_steps(message, version, 1))) == encoded
-    steps = codec.decode_in_steps(cls, version, b"xy" + encoded + b"z", 2, NO_LIMITS, 1)
+    assert b"".join(at_once(codec.encode_in_steps(message, version))) == encoded
+    steps = codec.decode_in_steps(cls, version, b"xy" + encoded + b"z", 2, NO_LIMITS)
     assert at_once(steps) == message
 
 
 def test_a_list_that_changes_while_it_is_encoded_in_steps_is_written_as_it_was():
-    request = MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in "abc"])
+    request = MetadataRequest(
+        topics=[MetadataRequestTopic(name=name) for name in "abc" * ENTRIES_A_STEP]
+    )
     expected = codec.encode(request, 9)
-    steps = codec.encode_in_steps(request, 9, 5)
-    assert [next(steps), next(steps)] == [5, 5]
+    steps = codec.encode_in_steps(request, 9)
+    assert [next(steps), next(steps)] == [None, ENTRIES_A_STEP]
     request.topics.clear()
     assert at_once(steps) == [expected]
 
 
 def test_an_invalid_message_raises_an_encode_error_in_steps_too():
     with pytest.raises(EncodeError, match="MetadataRequest version 9"):
-        at_once(codec.encode_in_steps(MetadataRequest(topics=[7]), 9, 1))
+        at_once(codec.encode_in_steps(MetadataRequest(topics=[7]), 9))
 
 
 @EVERY_VERSION

@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
 from kbroker.broker.requests.api import IN_HANDLER, OPEN, Api, Handler
 from kbroker.broker.requests.authorized_operations import NOT_ASKED
-from kbroker.broker.requests.results import after_steps, amended, amended_in_turns
+from kbroker.broker.requests.results import AWAITABLE, amended, completed
 from kbroker.common.security.acl import CLUSTER_NAME, AclOperation, AclResource
-from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, converted
+from kbroker.turns.driver import Turns
+from kbroker.turns.steps import LARGE_ENTRIES, converted
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
     from kbroker.security.authorization.authorizer import Access, Authorizer
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message
 
     T = TypeVar("T")
@@ -36,7 +37,6 @@ TRANSACTIONAL_ID: Final = AclResource.TRANSACTIONAL_ID
 READ: Final = AclOperation.READ
 WRITE: Final = AclOperation.WRITE
 DESCRIBE: Final = AclOperation.DESCRIBE
-OPERATIONS_COST: Final = 8 * ENTRY_COST  # of `authorized_operations`, if they are asked for
 
 DENIED: Final[Mapping[AclResource, ErrorCode]] = {
     TOPIC: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
@@ -84,16 +84,29 @@ class Call:
         return self.api.handle(request, self.ctx)
 
     def amended(self, result: Result, amend: Callable[[Any], Steps[object]]) -> Result:
-        """Filter a response that grows with the node's state, in the turns of that response."""
-        return amended_in_turns(result, amend, self.ctx.turns)
+        """Filter a hot API's response in steps, without a task if it needs no pause."""
+
+        def amending(response: Any) -> Steps[Any]:
+            yield from amend(response)
+            return response
+
+        async def amend_later() -> Any:
+            return await self.ctx.turns.run(amending(await completed(result)))
+
+        if isinstance(result, AWAITABLE):
+            return amend_later()
+        # Not in `ctx.turns`: the Metadata cache takes a large response to be built after its pause.
+        return None if result is None else Turns().run_eagerly(amending(result))
 
     def refusal(self, request: Message, resource: AclResource, message: str | None = None) -> Any:
         """Build the response that refuses a whole request for lack of rights on a resource."""
         return self.api.refuse(request, self.ctx.api_version, DENIED[resource], message)
 
-    def refuse(self, request: Message, resource: AclResource, message: str | None = None) -> Result:
+    def refuse(
+        self, request: Message, resource: AclResource, message: str | None = None
+    ) -> Message | None:
         """Return `refusal` as the result of a rule."""
-        response: Result = self.refusal(request, resource, message)
+        response: Message | None = self.refusal(request, resource, message)
         return response
 
     def proceed_with_allowed(
@@ -110,39 +123,32 @@ class Call:
 
         `fields` names the list of parts in the request and the list of results in the response.
         """
-        return self.after_checks(
-            getattr(request, fields[0]),
-            is_allowed,
-            lambda verdicts: self._proceed_with(
-                verdicts, request, fields, resource, message, order
-            ),
-        )
+        parts = getattr(request, fields[0])
 
-    def after_checks(
-        self, parts: Collection[T], check: Callable[[T], R], proceed: Callable[[list[R]], Result]
-    ) -> Result:
-        """Return `proceed` of the results of `check`, which are not None. Many parts take turns."""
-        if len(parts) <= ENTRIES_A_STEP:
-            return proceed([check(part) for part in parts])
+        async def proceed_later() -> Any:
+            verdicts = await self.check_each(parts, is_allowed)
+            return await completed(
+                self._proceed_with(verdicts, request, fields, resource, message, order)
+            )
 
-        def proceed_if_current(verdicts: list[R]) -> Result:
-            # A topic that was created in a pause has passed without a check.
-            if not self.ctx.services.image.topics_by_id.keys().isdisjoint(self._unknown_ids):
-                verdicts = [check(part) for part in parts]
-            return proceed(verdicts)
+        if len(parts) > LARGE_ENTRIES:
+            return proceed_later()
+        verdicts = [is_allowed(part) for part in parts]
+        return self._proceed_with(verdicts, request, fields, resource, message, order)
 
-        return after_steps(converted(parts, check), proceed_if_current, self.ctx.turns)
+    async def check_each(self, parts: Collection[T], check: Callable[[T], R]) -> list[R]:
+        """Return the results of `check`, which are not None. Many parts take turns."""
+        verdicts = await self.ctx.turns.run(converted(parts, check))
+        # A topic that was created in a pause has passed without a check.
+        if not self.ctx.services.image.topics_by_id.keys().isdisjoint(self._unknown_ids):
+            verdicts = [check(part) for part in parts]
+        return verdicts
 
-    def after_split(
-        self,
-        parts: Collection[T],
-        is_allowed: Callable[[T], bool],
-        proceed: Callable[[list[T], list[T]], Result],
-    ) -> Result:
-        """Return `proceed(allowed, denied)`. Many parts take turns."""
-        return self.after_checks(
-            parts, is_allowed, lambda verdicts: proceed(*_split_by(verdicts, parts))
-        )
+    async def split(
+        self, parts: Collection[T], is_allowed: Callable[[T], bool]
+    ) -> tuple[list[T], list[T]]:
+        """Return the allowed parts and the denied ones. Many parts take turns."""
+        return _split_by(await self.check_each(parts, is_allowed), parts)
 
     def _proceed_with(
         self,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.handlers.describe_cluster import check_controllers_register
-from kbroker.broker.requests.results import amended
+from kbroker.broker.requests.results import completed
 from kbroker.common.security.acl import AclOperation
 
 from .call import (
@@ -77,14 +77,14 @@ def alter_or_action(request: Message, call: Call) -> Result:
     return action(request, call)
 
 
-def describe_cluster(request: DescribeClusterRequest, call: Call) -> Result:
+async def describe_cluster(request: DescribeClusterRequest, call: Call) -> Message | None:
     """Admit everybody at a broker, and require Alter at a controller."""
-
-    def restrict(response: DescribeClusterResponse) -> None:
-        supported = response.cluster_authorized_operations
-        response.cluster_authorized_operations = call.authorized_operations(supported, CLUSTER)
-
     if call.ctx.services.is_broker:
-        return amended(call.proceed(request), restrict)
-    check_controllers_register(call.ctx.services.image)  # Kafka checks this before the right
-    return amended(alter(request, call), restrict)
+        result = call.proceed(request)
+    else:
+        check_controllers_register(call.ctx.services.image)  # Kafka checks this before the right
+        result = alter(request, call)
+    response: DescribeClusterResponse = await completed(result)
+    supported = response.cluster_authorized_operations
+    response.cluster_authorized_operations = call.authorized_operations(supported, CLUSTER)
+    return response

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.broker.requests.parts import completed
-from kbroker.broker.requests.results import after_steps, amended
+from kbroker.broker.requests.parts import filled
+from kbroker.broker.requests.results import completed
 from kbroker.common.security.acl import CLUSTER_NAME, AclOperation, AclResource
-from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import ResourceType
 
@@ -23,8 +22,6 @@ from .call import (
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.broker.requests.results import Result
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
     from kbroker.wire.messages.alter_configs import AlterConfigsRequest
     from kbroker.wire.messages.describe_configs import (
@@ -43,39 +40,29 @@ _PROTECTED_AS: Final[Mapping[int, AclResource]] = {
 }
 
 
-def describe(request: DescribeConfigsRequest, call: Call) -> Result:
+async def describe(request: DescribeConfigsRequest, call: Call) -> Message | None:
     """Require DescribeConfigs on each resource. Refusals come last in the response."""
-    checking = _check(request, AclOperation.DESCRIBE_CONFIGS, call)
-    return after_steps(checking, lambda checked: _describe(*checked, call), call.ctx.turns)
+    allowed, refusals = await _check(request, AclOperation.DESCRIBE_CONFIGS, call)
+    response: DescribeConfigsResponse = await completed(call.proceed(allowed))
+    response.results += [each.results[0] for each in refusals if each is not None]
+    return response
 
 
-def _describe(allowed: Message, refusals: list[Any], call: Call) -> Result:
-    def add_refused(response: DescribeConfigsResponse) -> None:
-        response.results += [each.results[0] for each in refusals if each is not None]
-
-    return amended(call.proceed(allowed), add_refused)
-
-
-def alter(request: AlterConfigsRequest | IncrementalAlterConfigsRequest, call: Call) -> Result:
+async def alter(request: AlterConfigsRequest | IncrementalAlterConfigsRequest, call: Call) -> Any:
     """Require AlterConfigs on each resource, before any of its values is validated."""
-    checking = _check(request, AclOperation.ALTER_CONFIGS, call)
-    return after_steps(checking, lambda checked: _alter(*checked, call), call.ctx.turns)
+    allowed, refusals = await _check(request, AclOperation.ALTER_CONFIGS, call)
+    response = await completed(call.proceed(allowed))
+    refused = [None if each is None else each.responses[0] for each in refusals]
+    response.responses = filled(refused, response.responses)
+    return response
 
 
-def _alter(allowed: Message, refusals: list[Any], call: Call) -> Result:
-    def add_refused(response: Any) -> None:
-        refused = [None if each is None else each.responses[0] for each in refusals]
-        response.responses = completed(refused, response.responses)
-
-    return amended(call.proceed(allowed), add_refused)
-
-
-def _check(request: Any, operation: AclOperation, call: Call) -> Steps[tuple[Message, list[Any]]]:
+async def _check(request: Any, operation: AclOperation, call: Call) -> tuple[Message, list[Any]]:
     """Return the request with its allowed resources, and for each resource a refusal or None."""
     allowed = []
     refusals: list[Any] = []
     for resource in request.resources:
-        yield ENTRY_COST
+        await call.ctx.turns.step()
         kind = _PROTECTED_AS.get(resource.resource_type)
         needed = operation
         if resource.resource_type == ResourceType.BROKER_LOGGER:

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.types import CONSUMER
 from kbroker.broker.handlers import consumer_group_heartbeat
-from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
@@ -19,7 +18,7 @@ from .groups import describe_each
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.wire.message import Message
     from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 
 
@@ -39,7 +38,7 @@ def heartbeat(request: ConsumerGroupHeartbeatRequest, call: Call) -> Result:
     )
 
 
-def describe(request: ConsumerGroupDescribeRequest, call: Call) -> Result:
+async def describe(request: ConsumerGroupDescribeRequest, call: Call) -> Message | None:
     """Require Describe on each group, and on every topic that is assigned to its members."""
 
     if _is_disabled(call):
@@ -60,12 +59,11 @@ def describe(request: ConsumerGroupDescribeRequest, call: Call) -> Result:
             "describe.",
         )
 
-    def hide(response: ConsumerGroupDescribeResponse) -> Steps[None]:
-        for index, group in enumerate(response.groups):
-            response.groups[index] = checked(group)
-            yield (1 + len(group.members)) * ENTRY_COST
-
-    return call.amended(describe_each(request, "group_ids", call), hide)
+    response: ConsumerGroupDescribeResponse = await describe_each(request, "group_ids", call)
+    for index, group in enumerate(response.groups):
+        response.groups[index] = checked(group)
+        await call.ctx.turns.step(1 + len(group.members))
+    return response
 
 
 def _is_disabled(call: Call) -> bool:

@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.handlers import find_coordinator as finding
+from kbroker.broker.requests.results import completed
 from kbroker.common.security.acl import AclOperation
-from kbroker.common.steps import converted, keep
+from kbroker.turns.steps import converted, keep
 
 from .call import (
     CLUSTER,
     DESCRIBE,
     GROUP,
-    OPERATIONS_COST,
     READ,
     TRANSACTIONAL_ID,
     Call,
@@ -23,7 +23,7 @@ from .cluster import action
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.wire.message import Message
     from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
     from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
     from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
@@ -60,12 +60,12 @@ def find_coordinator(request: FindCoordinatorRequest, call: Call) -> Result:
     )
 
 
-def describe_groups(request: DescribeGroupsRequest, call: Call) -> Result:
+async def describe_groups(request: DescribeGroupsRequest, call: Call) -> Any:
     """Require Describe on each group."""
-    return describe_each(request, "groups", call)
+    return await describe_each(request, "groups", call)
 
 
-def describe_each(request: Any, field: str, call: Call) -> Result:
+async def describe_each(request: Any, field: str, call: Call) -> Any:
     """Require Describe on each group id in a field, and restrict the authorized operations."""
 
     def restrict(group: Any) -> None:
@@ -74,22 +74,21 @@ def describe_each(request: Any, field: str, call: Call) -> Result:
         )
 
     result = call.describe_allowed(request, (field, "groups"), GROUP, str, Order.REFUSED_FIRST)
-    if not request.include_authorized_operations:
-        return result
-    return call.amended(
-        result, lambda response: converted(response.groups, restrict, OPERATIONS_COST)
-    )
+    response = await completed(result)
+    if request.include_authorized_operations:
+        await call.ctx.turns.run(converted(response.groups, restrict))
+    return response
 
 
-def list_groups(request: ListGroupsRequest, call: Call) -> Result:
+async def list_groups(request: ListGroupsRequest, call: Call) -> Message | None:
     """List all groups with Describe on the cluster, and otherwise those that may be described."""
-    if call.access.has(DESCRIBE, CLUSTER):
-        return call.proceed(request)
-
-    def hide(response: ListGroupsResponse) -> Steps[None]:
-        return keep(response.groups, lambda each: call.access.has(DESCRIBE, GROUP, each.group_id))
-
-    return call.amended(call.proceed(request), hide)
+    sees_all = call.access.has(DESCRIBE, CLUSTER)
+    response: ListGroupsResponse = await completed(call.proceed(request))
+    if not sees_all:
+        await call.ctx.turns.run(
+            keep(response.groups, lambda each: call.access.has(DESCRIBE, GROUP, each.group_id))
+        )
+    return response
 
 
 def delete_groups(request: DeleteGroupsRequest, call: Call) -> Result:

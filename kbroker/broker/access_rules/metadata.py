@@ -6,12 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.handlers import describe_topic_partitions
 from kbroker.broker.handlers.metadata import TOPIC_IDS_VERSION
-from kbroker.common.steps import converted, keep
 from kbroker.controller.topic_names import INTERNAL_TOPICS
-from kbroker.wire.message import ZERO_UUID
+from kbroker.turns.steps import converted, keep
+from kbroker.wire.message import ZERO_UUID, Message
 from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequest,
-    DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponseTopic,
 )
 from kbroker.wire.messages.metadata import (
@@ -25,7 +24,6 @@ from .call import (
     CLUSTER,
     DENIED,
     DESCRIBE,
-    OPERATIONS_COST,
     TOPIC,
     Call,
     changed,
@@ -35,7 +33,7 @@ from .topics import may_create
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
 
 
 def metadata(request: MetadataRequest, call: Call) -> Result:
@@ -98,7 +96,7 @@ def _check_names(
     return [MetadataRequestTopic(name=name) for name in allowed], refused
 
 
-def topic_partitions(request: DescribeTopicPartitionsRequest, call: Call) -> Result:
+async def topic_partitions(request: DescribeTopicPartitionsRequest, call: Call) -> Message | None:
     """Require Describe on each topic. Hidden topics neither fill a page nor appear in a cursor."""
     refused: list[DescribeTopicPartitionsResponseTopic] = []
 
@@ -110,11 +108,10 @@ def topic_partitions(request: DescribeTopicPartitionsRequest, call: Call) -> Res
         refused.append(DescribeTopicPartitionsResponseTopic(error_code=DENIED[TOPIC], name=name))
         return False
 
-    def restrict(response: DescribeTopicPartitionsResponse) -> Steps[None]:
-        yield from _restrict_operations(response.topics, call)
-        response.topics += refused
-
-    return call.amended(describe_topic_partitions.handle(request, call.ctx, is_visible), restrict)
+    response = await describe_topic_partitions.handle(request, call.ctx, is_visible)
+    await call.ctx.turns.run(_restrict_operations(response.topics, call))
+    response.topics += refused
+    return response
 
 
 def _restrict_operations(topics: list[Any], call: Call) -> Steps[object]:
@@ -123,4 +120,4 @@ def _restrict_operations(topics: list[Any], call: Call) -> Steps[object]:
             topic.topic_authorized_operations, TOPIC, topic.name or ""
         )
 
-    return converted(topics, restrict, OPERATIONS_COST)
+    return converted(topics, restrict)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.handlers import offset_commit, txn_offset_commit
@@ -11,12 +10,11 @@ from kbroker.broker.handlers.offset_fetch import (
     VERSION_WITH_GROUPS,
     VERSION_WITH_TOPIC_IDS,
 )
-from kbroker.broker.requests.results import amended, completed
+from kbroker.broker.requests.results import completed
 from kbroker.common.security.acl import AclOperation
-from kbroker.common.steps import ENTRY_COST, keep
+from kbroker.turns.steps import keep
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,
-    OffsetDeleteRequestTopic,
     OffsetDeleteResponse,
     OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
@@ -37,7 +35,8 @@ from .call import (
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
+    from kbroker.wire.message import Message
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
     from kbroker.wire.messages.offset_fetch import (
         OffsetFetchRequest,
@@ -75,26 +74,15 @@ async def commit_in_transaction(request: TxnOffsetCommitRequest, call: Call) -> 
     return await completed(result)
 
 
-def delete(request: OffsetDeleteRequest, call: Call) -> Result:
+async def delete(request: OffsetDeleteRequest, call: Call) -> Message | None:
     """Require Delete on the group and Read on each topic."""
     if not call.access.allows(AclOperation.DELETE, GROUP, request.group_id):
         return call.refuse(request, GROUP)
-    return call.after_split(
-        request.topics,
-        lambda topic: call.access.allows(READ, TOPIC, topic.name),
-        partial(_delete_allowed, request, call),
+    allowed, denied = await call.split(
+        request.topics, lambda topic: call.access.allows(READ, TOPIC, topic.name)
     )
-
-
-def _delete_allowed(
-    request: OffsetDeleteRequest,
-    call: Call,
-    allowed: list[OffsetDeleteRequestTopic],
-    denied: list[OffsetDeleteRequestTopic],
-) -> Result:
-    def add_refused(response: OffsetDeleteResponse) -> None:
-        if response.error_code:
-            return
+    response: OffsetDeleteResponse = await completed(call.proceed(changed(request, topics=allowed)))
+    if not response.error_code:
         response.topics[:0] = [
             OffsetDeleteResponseTopic(
                 name=topic.name,
@@ -107,8 +95,7 @@ def _delete_allowed(
             )
             for topic in denied
         ]
-
-    return amended(call.proceed(changed(request, topics=allowed)), add_refused)
+    return response
 
 
 def fetch(request: OffsetFetchRequest, call: Call) -> Result:
@@ -142,7 +129,7 @@ def _hide(
         yield from keep(group.topics, lambda each: call.access.has(DESCRIBE, TOPIC, each.name))
         return
     for topic in group.topics:
-        yield ENTRY_COST
+        yield
         if topic.name:  # the handler has resolved the id, and the topic may be gone by now
             is_allowed = call.access.allows(DESCRIBE, TOPIC, topic.name)
         else:

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.handlers.alter_share_group_offsets import topic_result
-from kbroker.broker.requests.results import amended
+from kbroker.broker.requests.results import completed
 from kbroker.broker.share_delivery.checks import check_enabled, is_member_id
 from kbroker.common.security.acl import AclOperation
-from kbroker.common.steps import ENTRY_COST, keep
+from kbroker.turns.steps import keep
 from kbroker.wire.errors import RequestError
-from kbroker.wire.message import ZERO_UUID
+from kbroker.wire.message import ZERO_UUID, Message
 from kbroker.wire.messages import delete_share_group_offsets as deletion
 from kbroker.wire.messages import describe_share_group_offsets as description
 from kbroker.wire.messages.share_group_describe import DescribedGroup
@@ -21,10 +20,8 @@ from .groups import describe_each
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.alter_share_group_offsets import (
         AlterShareGroupOffsetsRequest,
-        AlterShareGroupOffsetsRequestTopic,
     )
     from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
     from kbroker.wire.messages.share_fetch import ShareFetchRequest
@@ -63,38 +60,26 @@ def exchange(request: ShareFetchRequest | ShareAcknowledgeRequest, call: Call) -
     return call.proceed(request)
 
 
-def describe(request: ShareGroupDescribeRequest, call: Call) -> Result:
+async def describe(request: ShareGroupDescribeRequest, call: Call) -> Message | None:
     """Require Describe on each group, and on every topic that is assigned to its members."""
-
-    def hide(response: ShareGroupDescribeResponse) -> Steps[None]:
-        for index, group in enumerate(response.groups):
-            yield (1 + len(group.members)) * ENTRY_COST
-            topics = (
-                each for member in group.members for each in member.assignment.topic_partitions
+    response: ShareGroupDescribeResponse = await describe_each(request, "group_ids", call)
+    for index, group in enumerate(response.groups):
+        await call.ctx.turns.step(1 + len(group.members))
+        topics = (each for member in group.members for each in member.assignment.topic_partitions)
+        if not all(call.access.allows(DESCRIBE, TOPIC, each.topic_name) for each in topics):
+            response.groups[index] = DescribedGroup(
+                group_id=group.group_id,
+                error_code=TOPIC_DENIED,
+                error_message="The group has described topic(s) that the client is not "
+                "authorized to describe.",
             )
-            if not all(call.access.allows(DESCRIBE, TOPIC, each.topic_name) for each in topics):
-                response.groups[index] = DescribedGroup(
-                    group_id=group.group_id,
-                    error_code=TOPIC_DENIED,
-                    error_message="The group has described topic(s) that the client is not "
-                    "authorized to describe.",
-                )
-
-    return call.amended(describe_each(request, "group_ids", call), hide)
+    return response
 
 
-def describe_offsets(request: description.DescribeShareGroupOffsetsRequest, call: Call) -> Result:
+async def describe_offsets(
+    request: description.DescribeShareGroupOffsetsRequest, call: Call
+) -> Message | None:
     """Require Describe on each group and topic. Denied topics appear only if they were named."""
-
-    def hide(response: description.DescribeShareGroupOffsetsResponse) -> Steps[None]:
-        for asked, group in zip(request.groups, response.groups, strict=True):
-            yield from keep(
-                group.topics, lambda each: call.access.has(DESCRIBE, TOPIC, each.topic_name)
-            )
-            for topic in asked.topics or ():
-                if not (group.error_code or call.access.allows(DESCRIBE, TOPIC, topic.topic_name)):
-                    group.topics.append(_denied_offsets(topic))
-
     result = call.proceed_with_allowed(
         request,
         ("groups", "groups"),
@@ -102,7 +87,15 @@ def describe_offsets(request: description.DescribeShareGroupOffsetsRequest, call
         lambda group: call.access.allows(DESCRIBE, GROUP, group.group_id),
         order=Order.AS_REQUESTED,
     )
-    return call.amended(result, hide)
+    response: description.DescribeShareGroupOffsetsResponse = await completed(result)
+    for asked, group in zip(request.groups, response.groups, strict=True):
+        await call.ctx.turns.run(
+            keep(group.topics, lambda each: call.access.has(DESCRIBE, TOPIC, each.topic_name))
+        )
+        for topic in asked.topics or ():
+            if not (group.error_code or call.access.allows(DESCRIBE, TOPIC, topic.topic_name)):
+                group.topics.append(_denied_offsets(topic))
+    return response
 
 
 def _denied_offsets(
@@ -122,54 +115,36 @@ def _denied_offsets(
     )
 
 
-def alter_offsets(request: AlterShareGroupOffsetsRequest, call: Call) -> Result:
+async def alter_offsets(request: AlterShareGroupOffsetsRequest, call: Call) -> Any:
     """Require Read on the group and on each topic."""
     if not call.access.allows(READ, GROUP, request.group_id):
         return call.refuse(request, GROUP)
-    return call.after_split(
-        request.topics,
-        lambda each: call.access.allows(READ, TOPIC, each.topic_name),
-        partial(_alter_allowed, request, call),
+    allowed, denied = await call.split(
+        request.topics, lambda each: call.access.allows(READ, TOPIC, each.topic_name)
     )
-
-
-def _alter_allowed(
-    request: AlterShareGroupOffsetsRequest,
-    call: Call,
-    allowed: list[AlterShareGroupOffsetsRequestTopic],
-    denied: list[AlterShareGroupOffsetsRequestTopic],
-) -> Result:
     refused = []
     for each in denied:
         known = call.ctx.services.image.topics.get(each.topic_name)
         topic_id = ZERO_UUID if known is None else known.topic_id
         refused.append(topic_result(each, topic_id, lambda _: TOPIC_DENIED))
-    result = call.proceed(changed(request, topics=allowed))
-    return amended(result, lambda response: response.responses.extend(refused))
+    response = await completed(call.proceed(changed(request, topics=allowed)))
+    response.responses += refused
+    return response
 
 
-def delete_offsets(request: deletion.DeleteShareGroupOffsetsRequest, call: Call) -> Result:
+async def delete_offsets(request: deletion.DeleteShareGroupOffsetsRequest, call: Call) -> Any:
     """Require Delete on the group and Read on each topic."""
     if not call.access.allows(AclOperation.DELETE, GROUP, request.group_id):
         return call.refuse(request, GROUP)
-    return call.after_split(
-        request.topics,
-        lambda each: call.access.allows(READ, TOPIC, each.topic_name),
-        partial(_delete_allowed, request, call),
+    allowed, denied = await call.split(
+        request.topics, lambda each: call.access.allows(READ, TOPIC, each.topic_name)
     )
-
-
-def _delete_allowed(
-    request: deletion.DeleteShareGroupOffsetsRequest,
-    call: Call,
-    allowed: list[deletion.DeleteShareGroupOffsetsRequestTopic],
-    denied: list[deletion.DeleteShareGroupOffsetsRequestTopic],
-) -> Result:
     refused = [
         deletion.DeleteShareGroupOffsetsResponseTopic(
             topic_name=each.topic_name, error_code=TOPIC_DENIED, error_message=TOPIC_DENIED.message
         )
         for each in denied
     ]
-    result = call.proceed(changed(request, topics=allowed))
-    return amended(result, lambda response: response.responses.extend(refused))
+    response = await completed(call.proceed(changed(request, topics=allowed)))
+    response.responses += refused
+    return response

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from kbroker.broker.coordinators.group.streams.topology import named_topics
 from kbroker.broker.coordinators.group.streams.validation import check_topic_names
 from kbroker.broker.handlers import streams_group_heartbeat
-from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.messages.streams_group_describe import (
     DescribedGroup,
     StreamsGroupDescribeRequest,
@@ -20,7 +19,7 @@ from .topics import may_create
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.wire.message import Message
     from kbroker.wire.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
 
 
@@ -34,22 +33,20 @@ def heartbeat(request: StreamsGroupHeartbeatRequest, call: Call) -> Result:
     return streams_group_heartbeat.handle(request, call.ctx, lambda name: may_create(name, call))
 
 
-def describe(request: StreamsGroupDescribeRequest, call: Call) -> Result:
+async def describe(request: StreamsGroupDescribeRequest, call: Call) -> Message | None:
     """Require Describe on each group, and on every topic of its topology."""
-
-    def hide(response: StreamsGroupDescribeResponse) -> Steps[None]:
-        for index, group in enumerate(response.groups):
-            topics = named_topics(group.topology)
-            yield (1 + len(topics)) * ENTRY_COST
-            if not _may_describe(topics, call):
-                response.groups[index] = DescribedGroup(
-                    group_id=group.group_id,
-                    error_code=DENIED[TOPIC],
-                    error_message="The described group uses topics that the client is not "
-                    "authorized to describe.",
-                )
-
-    return call.amended(describe_each(request, "group_ids", call), hide)
+    response: StreamsGroupDescribeResponse = await describe_each(request, "group_ids", call)
+    for index, group in enumerate(response.groups):
+        topics = named_topics(group.topology)
+        await call.ctx.turns.step(1 + len(topics))
+        if not _may_describe(topics, call):
+            response.groups[index] = DescribedGroup(
+                group_id=group.group_id,
+                error_code=DENIED[TOPIC],
+                error_message="The described group uses topics that the client is not "
+                "authorized to describe.",
+            )
+    return response
 
 
 def _may_describe(topics: list[str], call: Call) -> bool:

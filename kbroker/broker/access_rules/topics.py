@@ -7,13 +7,12 @@ duplicate, as Kafka does before it authorizes. Source: ControllerApis.
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from kbroker.broker.requests.results import amended
+from kbroker.broker.requests.results import completed
 from kbroker.common.security.acl import AclOperation
-from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.message import ZERO_UUID
+from kbroker.wire.message import ZERO_UUID, Message
 from kbroker.wire.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest
 
 from .call import (
@@ -27,7 +26,6 @@ from .call import (
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.create_partitions import (
         CreatePartitionsRequest,
         CreatePartitionsTopic,
@@ -41,21 +39,9 @@ def may_create(name: str, call: Call) -> bool:
     return call.access.has(create, CLUSTER) or call.access.allows(create, TOPIC, name)
 
 
-def create_topics(request: CreateTopicsRequest, call: Call) -> Result:
+async def create_topics(request: CreateTopicsRequest, call: Call) -> Message | None:
     """Require Create, and DescribeConfigs to see the configuration of the new topic."""
     times = Counter(topic.name for topic in request.topics)
-
-    def hide_configs(response: CreateTopicsResponse) -> Steps[None]:
-        for topic in response.topics:
-            yield ENTRY_COST
-            if not (
-                topic.error_code
-                or call.access.has(AclOperation.DESCRIBE_CONFIGS, TOPIC, topic.name)
-            ):
-                topic.topic_config_error_code = DENIED[TOPIC]
-                topic.num_partitions = topic.replication_factor = -1
-                topic.configs = []
-
     result = call.proceed_with_allowed(
         request,
         ("topics", "topics"),
@@ -63,7 +49,16 @@ def create_topics(request: CreateTopicsRequest, call: Call) -> Result:
         lambda topic: times[topic.name] > 1 or may_create(topic.name, call),
         message="Authorization failed.",
     )
-    return call.amended(result, hide_configs)
+    response: CreateTopicsResponse = await completed(result)
+    for topic in response.topics:
+        await call.ctx.turns.step()
+        if not (
+            topic.error_code or call.access.has(AclOperation.DESCRIBE_CONFIGS, TOPIC, topic.name)
+        ):
+            topic.topic_config_error_code = DENIED[TOPIC]
+            topic.num_partitions = topic.replication_factor = -1
+            topic.configs = []
+    return response
 
 
 def create_partitions(request: CreatePartitionsRequest, call: Call) -> Result:
@@ -76,32 +71,25 @@ def create_partitions(request: CreatePartitionsRequest, call: Call) -> Result:
     return call.proceed_with_allowed(request, ("topics", "results"), TOPIC, is_allowed)
 
 
-def delete_topics(request: DeleteTopicsRequest, call: Call) -> Result:
+async def delete_topics(request: DeleteTopicsRequest, call: Call) -> Any:
     """Require Delete on the cluster, or Delete and Describe on each topic."""
     if call.access.has(AclOperation.DELETE, CLUSTER):
-        return call.proceed(request)
+        return await completed(call.proceed(request))
     times = Counter((topic.name, topic.topic_id) for topic in request.topics)
     times.update((name, ZERO_UUID) for name in request.topic_names)
-    return call.after_checks(
+    checked = await call.check_each(
         [key for key, count in times.items() if count == 1],
         lambda key: (key, _refuse_deletion(*key, call)),
-        lambda checked: _delete_others(request, {key: why for key, why in checked if why}, call),
     )
-
-
-def _delete_others(
-    request: DeleteTopicsRequest,
-    refused: dict[tuple[str | None, bytes], DeletableTopicResult],
-    call: Call,
-) -> Result:
+    refused = {key: why for key, why in checked if why}
     allowed = changed(
         request,
         topics=[topic for topic in request.topics if (topic.name, topic.topic_id) not in refused],
         topic_names=[name for name in request.topic_names if (name, ZERO_UUID) not in refused],
     )
-    return amended(
-        call.proceed(allowed), lambda response: response.responses.extend(refused.values())
-    )
+    response = await completed(call.proceed(allowed))
+    response.responses += refused.values()
+    return response
 
 
 def _refuse_deletion(name: str | None, topic_id: bytes, call: Call) -> DeletableTopicResult | None:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
 from kbroker.common.security.acl import AclOperation
-from kbroker.common.steps import keep
+from kbroker.turns.steps import keep
 from kbroker.wire.errors import ErrorCode
 
 from .call import (
@@ -24,7 +25,7 @@ from .cluster import action
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.wire.message import Message
     from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
     from kbroker.wire.messages.add_partitions_to_txn import (
         AddPartitionsToTxnRequest,
@@ -89,25 +90,25 @@ def add_partitions(request: AddPartitionsToTxnRequest, call: Call) -> Result:
     return response
 
 
-def describe(request: DescribeTransactionsRequest, call: Call) -> Result:
+async def describe(request: DescribeTransactionsRequest, call: Call) -> Message | None:
     """Require Describe on each transactional id, and omit the topics that may not be described."""
-
-    def hide(response: DescribeTransactionsResponse) -> Steps[None]:
-        for state in response.transaction_states:
-            yield from keep(state.topics, lambda each: call.access.has(DESCRIBE, TOPIC, each.topic))
-
     fields = "transactional_ids", "transaction_states"
     result = call.describe_allowed(request, fields, TRANSACTIONAL_ID, str, Order.AS_REQUESTED)
-    return call.amended(result, hide)
+    response: DescribeTransactionsResponse = await completed(result)
+    for state in response.transaction_states:
+        await call.ctx.turns.run(
+            keep(state.topics, lambda each: call.access.has(DESCRIBE, TOPIC, each.topic))
+        )
+    return response
 
 
-def list_transactions(request: ListTransactionsRequest, call: Call) -> Result:
+async def list_transactions(request: ListTransactionsRequest, call: Call) -> Message | None:
     """List the transactional ids that may be described."""
-
-    def hide(response: ListTransactionsResponse) -> Steps[None]:
-        return keep(
+    response: ListTransactionsResponse = await completed(call.proceed(request))
+    await call.ctx.turns.run(
+        keep(
             response.transaction_states,
             lambda each: call.access.has(DESCRIBE, TRANSACTIONAL_ID, each.transactional_id),
         )
-
-    return call.amended(call.proceed(request), hide)
+    )
+    return response

@@ -1,5 +1,5 @@
 """Owns the handling of requests: one module for each API, named after it.
 
-A module has `handle`, which returns the response or a wait for it, and `refuse`, which builds the
-response for an error. `apis.py` imports it at its first use. Shared code is in `requests/`.
+A module has `handle`, a plain or `async` function for the response, and `refuse`, which builds
+the one for an error. `apis.py` imports it at its first use. Shared code is in `requests/`.
 """

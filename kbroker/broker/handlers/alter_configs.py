@@ -14,8 +14,7 @@ from typing import TYPE_CHECKING
 from kbroker.broker.errors import refusal
 from kbroker.broker.handlers.incremental_alter_configs import await_effect, check_broker
 from kbroker.broker.requests.forward import forward_or_refuse
-from kbroker.broker.requests.parts import completed
-from kbroker.common.steps import CHANGE_COST
+from kbroker.broker.requests.parts import filled
 from kbroker.controller.state.configs import check_mentions, check_values, count_mentions
 from kbroker.wire.messages.alter_configs import (
     AlterConfigsRequest,
@@ -40,7 +39,7 @@ async def handle(request: AlterConfigsRequest, ctx: NodeContext) -> AlterConfigs
     mentions = count_mentions(request.resources)
     answers = []
     for each in request.resources:
-        await ctx.turns.spend(CHANGE_COST)
+        await ctx.turns.step()
         answers.append(_settle(each, mentions, ctx.services))
     rest = [each for each, answer in zip(request.resources, answers, strict=True) if answer is None]
     decided: list[AlterConfigsResourceResponse] = []
@@ -50,7 +49,7 @@ async def handle(request: AlterConfigsRequest, ctx: NodeContext) -> AlterConfigs
         version = ctx.api_version
         decided = (await forward_or_refuse(asked, ctx, refuse, what, version=version)).responses
         await await_effect((each.resource_type for each in rest), ctx.services)
-    return AlterConfigsResponse(responses=completed(answers, decided))
+    return AlterConfigsResponse(responses=filled(answers, decided))
 
 
 def refuse(

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.broker.errors import refusal
 from kbroker.broker.log_dirs.store import OfflineLogDir, UnknownLogDir
 from kbroker.storage.errors import StorageError
+from kbroker.turns.driver import ORDINARY_LOGS, Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirPartitionResult,
@@ -29,7 +30,6 @@ if TYPE_CHECKING:
 # A copy's directory is named topic-partition.<32 digits>-future, which must fit in a file name.
 NAME_BYTES_MAX: Final = 255
 FUTURE_SUFFIX_BYTES: Final = len(".") + 32 + len("-future")
-MOVES_A_TURN: Final = 16  # each creates a log
 
 log = logging.getLogger("kbroker.moves")
 
@@ -45,8 +45,9 @@ async def handle(
         for index in topic.partitions
     }
     results: dict[str, AlterReplicaLogDirTopicResult] = {}
+    turns = Turns(ORDINARY_LOGS)
     for (topic_name, index), path in wanted.items():
-        await ctx.turns.count(MOVES_A_TURN)
+        await turns.step()
         error = ErrorCode.NONE
         try:
             _alter(topic_name, index, path, ctx.services)
@@ -60,6 +61,7 @@ async def handle(
         result.partitions.append(
             AlterReplicaLogDirPartitionResult(partition_index=index, error_code=error)
         )
+    await ctx.turns.step(len(wanted))  # a large response is encoded in turns
     return AlterReplicaLogDirsResponse(results=list(results.values()))
 
 

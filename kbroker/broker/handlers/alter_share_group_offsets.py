@@ -7,10 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.broker.partitions.turns import Turns
 from kbroker.broker.requests.refusal import refuse_with_message
 from kbroker.broker.share_delivery.checks import check_enabled
-from kbroker.common.steps import ENTRY_COST
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.alter_share_group_offsets import (
@@ -54,7 +53,7 @@ async def handle(
     results: dict[str, AlterShareGroupOffsetsResponseTopic] = {}
     turns = Turns()
     for topic in request.topics:
-        await turns.spend(len(topic.partitions) * ENTRY_COST)
+        await turns.step(len(topic.partitions))
         result = topic_result(topic, ids.get(topic.topic_name, ZERO_UUID), outcome)
         if topic.topic_name in results:
             results[topic.topic_name].partitions += result.partitions

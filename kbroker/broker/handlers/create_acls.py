@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward
 from kbroker.broker.requests.services import CloseConnection, NodeContext
@@ -13,12 +13,10 @@ from kbroker.wire.messages.create_acls import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.wire.errors import ErrorCode
 
 
-def handle(request: CreateAclsRequest, ctx: NodeContext) -> Coroutine[Any, Any, CreateAclsResponse]:
+async def handle(request: CreateAclsRequest, ctx: NodeContext) -> CreateAclsResponse:
     for each in request.creations:
         if not (
             each.resource_type
@@ -27,7 +25,7 @@ def handle(request: CreateAclsRequest, ctx: NodeContext) -> Coroutine[Any, Any, 
             and each.permission_type
         ):
             raise CloseConnection("CreateAcls contains the code UNKNOWN")
-    return forward(request, ctx)
+    return await forward(request, ctx)
 
 
 def refuse(

@@ -5,7 +5,7 @@ Decided in `controller/state/acls.py`.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward
 from kbroker.broker.requests.services import CloseConnection, NodeContext
@@ -17,15 +17,13 @@ from kbroker.wire.messages.delete_acls import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.wire.errors import ErrorCode
 
 
-def handle(request: DeleteAclsRequest, ctx: NodeContext) -> Coroutine[Any, Any, DeleteAclsResponse]:
+async def handle(request: DeleteAclsRequest, ctx: NodeContext) -> DeleteAclsResponse:
     if any(map(has_unknown_code, request.filters)):
         raise CloseConnection("DeleteAcls contains the code UNKNOWN")
-    return forward(request, ctx)
+    return await forward(request, ctx)
 
 
 def refuse(

@@ -5,7 +5,7 @@ v3 a message beside each error (KIP-1331), which only a plugin of a broker fills
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.types import SHARE
 from kbroker.broker.errors import refusal
@@ -16,18 +16,25 @@ from kbroker.wire.messages.delete_groups import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.broker.requests.services import RequestContext
     from kbroker.wire.errors import ErrorCode
 
 
-def handle(
-    request: DeleteGroupsRequest, ctx: RequestContext
-) -> Coroutine[Any, Any, DeleteGroupsResponse]:
-    if share_groups := ctx.services.groups.of_type(SHARE, request.groups_names):
-        return _delete_with_state(request.groups_names, share_groups, ctx)
-    return _respond(ctx.services.groups.delete_groups(request.groups_names))
+async def handle(request: DeleteGroupsRequest, ctx: RequestContext) -> DeleteGroupsResponse:
+    """Delete the state of the share groups first. A group stays if its state does."""
+    errors: dict[str, ErrorCode] = {}
+    for group_id in ctx.services.groups.of_type(SHARE, request.groups_names):
+        try:
+            outcomes = await ctx.services.shares.service.group_state.delete(group_id, None) or {}
+            if any(outcomes.values()):
+                errors[group_id] = max(outcomes.values())
+        except Exception as error:
+            errors[group_id] = refusal(error, f"DeleteGroups of {group_id!r}").code
+    results = await ctx.services.groups.delete_groups(
+        [each for each in request.groups_names if each not in errors]
+    )
+    results += [DeletableGroupResult(group_id=each, error_code=errors[each]) for each in errors]
+    return DeleteGroupsResponse(results=results)
 
 
 def refuse(
@@ -38,28 +45,3 @@ def refuse(
             DeletableGroupResult(group_id=group, error_code=code) for group in request.groups_names
         ]
     )
-
-
-async def _respond(
-    results: Coroutine[Any, Any, list[DeletableGroupResult]],
-) -> DeleteGroupsResponse:
-    return DeleteGroupsResponse(results=await results)
-
-
-async def _delete_with_state(
-    group_ids: list[str], share_groups: list[str], ctx: RequestContext
-) -> DeleteGroupsResponse:
-    """Delete the state of the share groups first. A group stays if its state does."""
-    errors: dict[str, ErrorCode] = {}
-    for group_id in share_groups:
-        try:
-            outcomes = await ctx.services.shares.service.group_state.delete(group_id, None) or {}
-            if any(outcomes.values()):
-                errors[group_id] = max(outcomes.values())
-        except Exception as error:
-            errors[group_id] = refusal(error, f"DeleteGroups of {group_id!r}").code
-    results = await ctx.services.groups.delete_groups(
-        [each for each in group_ids if each not in errors]
-    )
-    results += [DeletableGroupResult(group_id=each, error_code=errors[each]) for each in errors]
-    return DeleteGroupsResponse(results=results)

@@ -14,10 +14,8 @@ import trio
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.deletion import delete_records
-from kbroker.broker.partitions.turns import Turns
-from kbroker.broker.requests.results import after_steps
-from kbroker.common.steps import CHANGE_COST
 from kbroker.controller.topic_names import INTERNAL_TOPICS
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsPartitionResult,
@@ -28,9 +26,7 @@ from kbroker.wire.messages.delete_records import (
 if TYPE_CHECKING:
     from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.broker.partitions.partition import Partition
-    from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.delete_records import DeleteRecordsRequest
 
     Waiting = list[tuple[CommitFuture, DeleteRecordsPartitionResult]]
@@ -38,14 +34,22 @@ if TYPE_CHECKING:
 UNKNOWN_LOW_WATERMARK: Final = -1
 
 
-def handle(request: DeleteRecordsRequest, ctx: RequestContext) -> Result:
+async def handle(request: DeleteRecordsRequest, ctx: RequestContext) -> DeleteRecordsResponse:
     """Return one result per partition. If a partition is listed twice, the last entry wins."""
     waiting: Waiting = []
-    return after_steps(
-        _delete(request, waiting, ctx),
-        lambda response: _wait(response, waiting, request.timeout_ms) if waiting else response,
-        Turns(),
-    )
+    wanted: dict[str, dict[int, int]] = {}
+    for topic in request.topics:
+        for each in topic.partitions:
+            wanted.setdefault(topic.name, {})[each.partition_index] = each.offset
+    turns = Turns()
+    response = DeleteRecordsResponse()
+    for name, offsets in wanted.items():
+        result = DeleteRecordsTopicResult(name=name)
+        response.topics.append(result)
+        for index, offset in offsets.items():
+            result.partitions.append(_answer(name, index, offset, waiting, ctx))
+            await turns.step()
+    return await _wait(response, waiting, request.timeout_ms) if waiting else response
 
 
 def refuse(
@@ -67,23 +71,6 @@ def refuse(
             for topic in request.topics
         ]
     )
-
-
-def _delete(
-    request: DeleteRecordsRequest, waiting: Waiting, ctx: RequestContext
-) -> Steps[DeleteRecordsResponse]:
-    wanted: dict[str, dict[int, int]] = {}
-    for topic in request.topics:
-        for each in topic.partitions:
-            wanted.setdefault(topic.name, {})[each.partition_index] = each.offset
-    response = DeleteRecordsResponse()
-    for name, offsets in wanted.items():
-        result = DeleteRecordsTopicResult(name=name)
-        response.topics.append(result)
-        for index, offset in offsets.items():
-            result.partitions.append(_answer(name, index, offset, waiting, ctx))
-            yield CHANGE_COST
-    return response
 
 
 def _answer(

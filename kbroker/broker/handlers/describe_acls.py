@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.services import CloseConnection, NodeContext
 from kbroker.common.security.acl import Acl, has_unknown_code, is_selected
-from kbroker.common.steps import converted
+from kbroker.turns.steps import converted
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_acls import (
     AclDescription,
@@ -16,23 +16,14 @@ from kbroker.wire.messages.describe_acls import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
 
 
-def handle(
-    request: DescribeAclsRequest, ctx: NodeContext
-) -> DescribeAclsResponse | Coroutine[Any, Any, DescribeAclsResponse]:
+async def handle(request: DescribeAclsRequest, ctx: NodeContext) -> DescribeAclsResponse:
     if has_unknown_code(request):
         raise CloseConnection("DescribeAcls contains the code UNKNOWN")
     if ctx.services.authorizer is None:
         raise RequestError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured on the broker")
-    return ctx.turns.run(_respond(request, ctx))
-
-
-def _respond(request: DescribeAclsRequest, ctx: NodeContext) -> Steps[DescribeAclsResponse]:
     by_pattern: dict[tuple[int, str, int], DescribeAclsResource] = {}
 
     def add(record: AccessControlEntryRecord) -> None:
@@ -53,5 +44,5 @@ def _respond(request: DescribeAclsRequest, ctx: NodeContext) -> Steps[DescribeAc
             )
         )
 
-    yield from converted(ctx.services.image.kept.acls.values(), add)
+    await ctx.turns.run(converted(ctx.services.image.kept.acls.values(), add))
     return DescribeAclsResponse(resources=list(by_pattern.values()))

@@ -5,10 +5,9 @@ Source: ClientQuotasImage.describe.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from kbroker.common.java_order import hash_map_order, string_hash
-from kbroker.common.steps import ENTRY_COST, converted
+from kbroker.common.java_order import hash_map_key, hash_map_order, string_hash
 from kbroker.controller.image.plain_records import quota_key
 from kbroker.controller.quota_entities import (
     ENTITY_TYPES,
@@ -17,6 +16,7 @@ from kbroker.controller.quota_entities import (
     MATCH_DEFAULT,
     MATCH_EXACT,
 )
+from kbroker.turns.steps import converted, in_order
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_client_quotas import (
     ComponentData,
@@ -28,31 +28,18 @@ from kbroker.wire.messages.describe_client_quotas import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine, Mapping
+    from collections.abc import Mapping
 
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.records.client_quota_record import ClientQuotaRecord
 
     Entity = tuple[tuple[str, str | None], ...]
 
 
-def handle(
+async def handle(
     request: DescribeClientQuotasRequest, ctx: RequestContext
-) -> DescribeClientQuotasResponse | Coroutine[Any, Any, DescribeClientQuotasResponse]:
-    _check_filter(request.components)
-    return ctx.turns.run(_respond(request, ctx))
-
-
-def refuse(
-    request: DescribeClientQuotasRequest, version: int, code: ErrorCode, message: str | None
 ) -> DescribeClientQuotasResponse:
-    return DescribeClientQuotasResponse(error_code=code, error_message=message, entries=None)
-
-
-def _respond(
-    request: DescribeClientQuotasRequest, ctx: RequestContext
-) -> Steps[DescribeClientQuotasResponse]:
+    _check_filter(request.components)
     values: dict[Entity, list[ValueData]] = {}
     hashes: dict[Entity, int] = {}
 
@@ -68,11 +55,19 @@ def _respond(
             values=hash_map_order(values[entity], lambda each: string_hash(each.key), 1),
         )
 
-    yield from converted(ctx.services.image.kept.quotas.values(), add, 2 * ENTRY_COST)
+    await ctx.turns.run(converted(ctx.services.image.kept.quotas.values(), add))
     # Clients' tests rely on the order of Kafka's maps, which are as small as their content allows.
-    entities = hash_map_order(values, hashes.__getitem__, 1)
-    entries = yield from converted(entities, entry, 2 * ENTRY_COST)
+    entities = await ctx.turns.run(
+        in_order(values, hash_map_key(len(values), hashes.__getitem__, 1))
+    )
+    entries = await ctx.turns.run(converted(entities, entry))
     return DescribeClientQuotasResponse(entries=entries)
+
+
+def refuse(
+    request: DescribeClientQuotasRequest, version: int, code: ErrorCode, message: str | None
+) -> DescribeClientQuotasResponse:
+    return DescribeClientQuotasResponse(error_code=code, error_message=message, entries=None)
 
 
 def _entity_hash(entity: Entity) -> int:

@@ -6,11 +6,10 @@ v1 sources and synonyms (KIP-226) - v3 types and documentation (KIP-569)
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.requests import loggers
-from kbroker.common.steps import ENTRY_COST
 from kbroker.config.client_metrics import ClientMetricsConfig
 from kbroker.config.definition.values import ConfigType, java_integer
 from kbroker.config.describe import (
@@ -36,20 +35,16 @@ from kbroker.wire.messages.describe_configs import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Coroutine, Iterable, Mapping
+    from collections.abc import Callable, Container, Iterable, Mapping
 
     from kbroker.broker.requests.services import NodeContext, NodeServices
-    from kbroker.storage.record.incremental_compression import Steps
 
     Describe = Callable[[str, Container[str], NodeServices], Iterable[DescribedConfig]]
 
 NO_EFFECT = "kbroker knows this key, but the key has no effect."
-RESOURCE_COST = 8 * ENTRY_COST  # of going through its keys, even if none is wanted
 
 
-def handle(
-    request: DescribeConfigsRequest, ctx: NodeContext
-) -> DescribeConfigsResponse | Coroutine[Any, Any, DescribeConfigsResponse]:
+async def handle(request: DescribeConfigsRequest, ctx: NodeContext) -> DescribeConfigsResponse:
     has_groups = bool(ctx.services.config.release.keys("GROUP"))
     for resource in request.resources:
         kind = resource.resource_type
@@ -59,7 +54,11 @@ def handle(
                 f"Unexpected resource type {resource.resource_type} for resource "
                 f"{resource.resource_name}",
             )
-    return ctx.turns.run(_respond(request, ctx))
+    response = DescribeConfigsResponse()
+    for resource in request.resources:
+        response.results.append(result := _describe(resource, request, ctx))
+        await ctx.turns.step(1 + len(result.configs))
+    return response
 
 
 def refuse(
@@ -76,14 +75,6 @@ def refuse(
             for resource in request.resources
         ]
     )
-
-
-def _respond(request: DescribeConfigsRequest, ctx: NodeContext) -> Steps[DescribeConfigsResponse]:
-    response = DescribeConfigsResponse()
-    for resource in request.resources:
-        response.results.append(result := _describe(resource, request, ctx))
-        yield RESOURCE_COST + len(result.configs) * ENTRY_COST
-    return response
 
 
 def _describe(

@@ -7,11 +7,11 @@ v2 flexible - v3 the requester (KIP-373)
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kbroker.common.security.principal import Principal
 from kbroker.common.security.tokens import may_manage_tokens
-from kbroker.common.steps import ENTRY_COST, converted
+from kbroker.turns.steps import converted
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_delegation_token import (
     DescribedDelegationToken,
@@ -21,20 +21,16 @@ from kbroker.wire.messages.describe_delegation_token import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.broker.requests.services import NodeContext
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.records.delegation_token_record import DelegationTokenRecord
 
 
 WITH_REQUESTER_FIRST = 3
-TOKEN_COST = 4 * ENTRY_COST
 
 
-def handle(
+async def handle(
     request: DescribeDelegationTokenRequest, ctx: NodeContext
-) -> DescribeDelegationTokenResponse | Coroutine[Any, Any, DescribeDelegationTokenResponse]:
+) -> DescribeDelegationTokenResponse:
     secret_key = ctx.services.config.delegation_token_secret_key
     if not may_manage_tokens(ctx.connection.principal):
         return DescribeDelegationTokenResponse(
@@ -42,12 +38,6 @@ def handle(
         )
     if not secret_key:
         return DescribeDelegationTokenResponse(error_code=ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED)
-    return ctx.turns.run(_respond(request, secret_key, ctx))
-
-
-def _respond(
-    request: DescribeDelegationTokenRequest, secret_key: str, ctx: NodeContext
-) -> Steps[DescribeDelegationTokenResponse]:
     wanted = {f"{each.principal_type}:{each.principal_name}" for each in request.owners or ()}
 
     def describe(token: DelegationTokenRecord) -> DescribedDelegationToken | None:
@@ -56,7 +46,7 @@ def _respond(
             return _described(token, secret_key, ctx.api_version)
         return None
 
-    tokens = yield from converted(ctx.services.image.kept.tokens.values(), describe, TOKEN_COST)
+    tokens = await ctx.turns.run(converted(ctx.services.image.kept.tokens.values(), describe))
     return DescribeDelegationTokenResponse(tokens=tokens)
 
 

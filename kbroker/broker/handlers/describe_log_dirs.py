@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.errors import refusal
-from kbroker.common.steps import converted
 from kbroker.controller.features import CORDONED_DIRECTORIES_SINCE
 from kbroker.controller.topic_names import CLUSTER_METADATA
+from kbroker.turns.steps import converted
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_log_dirs import (
     DescribeLogDirsPartition,
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.services import RequestContext, Services
     from kbroker.storage.log.unified_log import Log
     from kbroker.storage.log_dir.log_dir import LogDir
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
 
 UNKNOWN_LAG: Final = -1
 
@@ -62,7 +62,7 @@ async def _describe(
         has_cordoning = services.image.metadata_version >= CORDONED_DIRECTORIES_SINCE
         return DescribeLogDirsResult(
             log_dir=path,
-            topics=await ctx.turns.finish(_topics(directory, wanted, services)),
+            topics=await ctx.turns.run(_topics(directory, wanted, services)),
             total_bytes=total_bytes,
             usable_bytes=usable_bytes,
             is_cordoned=has_cordoning and services.log_store.is_cordoned(directory),

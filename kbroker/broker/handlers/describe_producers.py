@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import refusal
-from kbroker.common.steps import ENTRY_COST, converted
 from kbroker.controller.topic_names import invalid_topic_name
+from kbroker.turns.steps import converted
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersResponse,
@@ -16,18 +16,28 @@ from kbroker.wire.messages.describe_producers import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.broker.requests.services import RequestContext
     from kbroker.storage.producer.state_entry import ProducerStateEntry
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.describe_producers import DescribeProducersRequest
 
 
-def handle(
+async def handle(
     request: DescribeProducersRequest, ctx: RequestContext
-) -> DescribeProducersResponse | Coroutine[Any, Any, DescribeProducersResponse]:
-    return ctx.turns.run(_respond(request, ctx))
+) -> DescribeProducersResponse:
+    response = DescribeProducersResponse()
+    for topic in request.topics:
+        code, message = _topic_error(topic.name, ctx)
+        partitions = []
+        for index in topic.partition_indexes:
+            partitions.append(
+                PartitionResponse(partition_index=index, error_code=code, error_message=message)
+                if code
+                else await _partition(topic.name, index, ctx)
+            )
+            await ctx.turns.step()
+        response.topics.append(TopicResponse(name=topic.name, partitions=partitions))
+        await ctx.turns.step()
+    return response
 
 
 def refuse(
@@ -47,25 +57,6 @@ def refuse(
     )
 
 
-def _respond(
-    request: DescribeProducersRequest, ctx: RequestContext
-) -> Steps[DescribeProducersResponse]:
-    response = DescribeProducersResponse()
-    for topic in request.topics:
-        code, message = _topic_error(topic.name, ctx)
-        partitions = []
-        for index in topic.partition_indexes:
-            partitions.append(
-                PartitionResponse(partition_index=index, error_code=code, error_message=message)
-                if code
-                else (yield from _partition(topic.name, index, ctx))
-            )
-            yield ENTRY_COST
-        response.topics.append(TopicResponse(name=topic.name, partitions=partitions))
-        yield ENTRY_COST
-    return response
-
-
 def _topic_error(name: str, ctx: RequestContext) -> tuple[ErrorCode, str | None]:
     try:
         problem = invalid_topic_name(name)
@@ -79,12 +70,12 @@ def _topic_error(name: str, ctx: RequestContext) -> tuple[ErrorCode, str | None]
     return ErrorCode.NONE, None
 
 
-def _partition(topic: str, index: int, ctx: RequestContext) -> Steps[PartitionResponse]:
+async def _partition(topic: str, index: int, ctx: RequestContext) -> PartitionResponse:
     """Describe one partition's producers. Errors have no message, as in Kafka."""
     answer = PartitionResponse(partition_index=index)
     try:
         entries = ctx.services.partitions.replica(topic, index).log.producers.producers
-        answer.active_producers = yield from converted(entries.values(), _state)
+        answer.active_producers = await ctx.turns.run(converted(entries.values(), _state))
     except Exception as error:
         answer.error_code = refusal(error, f"DescribeProducers of {topic}-{index}").code
     return answer

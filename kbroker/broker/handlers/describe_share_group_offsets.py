@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.share_delivery.checks import check_enabled
-from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsResponse,
@@ -34,9 +33,7 @@ async def handle(
             error = refusal(failure, f"DescribeShareGroupOffsets of {group.group_id!r}")
             result.error_code, result.error_message = error.code, error.code.message
         response.groups.append(result)
-        await ctx.turns.spend(
-            (1 + sum(len(each.partitions) for each in result.topics)) * ENTRY_COST
-        )
+        await ctx.turns.step(1 + sum(len(each.partitions) for each in result.topics))
     return response
 
 

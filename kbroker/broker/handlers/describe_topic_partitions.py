@@ -7,16 +7,17 @@ A page has at most `response_partition_limit` partitions, and at most
 from __future__ import annotations
 
 from bisect import bisect_left
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.requests.authorized_operations import TOPIC_OPERATIONS
 from kbroker.broker.requests.cluster_view import NO_NODE, ClusterView, copies
-from kbroker.common.steps import ENTRY_COST, converted, in_order, keep
 from kbroker.controller.topic_names import INTERNAL_TOPICS, invalid_topic_name
+from kbroker.turns.steps import converted, in_order, keep
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequest,
+    DescribeTopicPartitionsRequestCursor,
     DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponseCursor,
     DescribeTopicPartitionsResponsePartition,
@@ -24,12 +25,12 @@ from kbroker.wire.messages.describe_topic_partitions import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
+    from collections.abc import Callable
 
     from kbroker.broker.requests.cluster_view import PartitionCopy
     from kbroker.broker.requests.services import RequestContext
     from kbroker.controller.image.metadata_image import TopicImage
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
 
 
 class _Paged(NamedTuple):
@@ -40,26 +41,37 @@ class _Paged(NamedTuple):
     partitions: dict[int, PartitionCopy]
 
 
-def handle(
+async def handle(
     request: DescribeTopicPartitionsRequest,
     ctx: RequestContext,
     is_visible: Callable[[str], bool] | None = None,
-) -> DescribeTopicPartitionsResponse | Coroutine[Any, Any, DescribeTopicPartitionsResponse]:
-    cursor = request.cursor
-    if cursor is not None:
-        if request.topics and all(each.name != cursor.topic_name for each in request.topics):
-            raise RequestError(
-                ErrorCode.INVALID_REQUEST,
-                "DescribeTopicPartitionsRequest topic list should contain the cursor topic: "
-                + cursor.topic_name,
+) -> DescribeTopicPartitionsResponse:
+    if request.cursor is not None:
+        _check_cursor(request, request.cursor)
+    start_name = "" if request.cursor is None else request.cursor.topic_name
+    asked = dict.fromkeys(each.name for each in request.topics) or ctx.services.image.topics
+    names = await ctx.turns.run(in_order(asked))
+    del names[: bisect_left(names, start_name)]
+    if is_visible is not None:
+        await ctx.turns.run(keep(names, is_visible))
+    # The page is of one moment, as in Kafka.
+    view = ClusterView(ctx.services, ctx.connection)
+    view.freeze()
+    page, cursor = _page(names, request, ctx)
+    response = DescribeTopicPartitionsResponse(next_cursor=cursor)
+    for name, topic, partitions in page:
+        try:
+            entry = (
+                _unknown(name)
+                if topic is None
+                else await ctx.turns.run(_known(topic, partitions, view))
             )
-        if cursor.partition_index < 0:
-            raise RequestError(
-                ErrorCode.INVALID_REQUEST,
-                "DescribeTopicPartitionsRequest cursor partition must be valid: "
-                f"{cursor.topic_name}-{cursor.partition_index}",
-            )
-    return ctx.turns.run(_respond(request, ctx, is_visible))
+        except Exception as error:
+            code = refusal(error, f"DescribeTopicPartitions of {name}").code
+            entry = DescribeTopicPartitionsResponseTopic(name=name, error_code=code)
+        response.topics.append(entry)
+        await ctx.turns.step()
+    return response
 
 
 def refuse(
@@ -73,33 +85,21 @@ def refuse(
     )
 
 
-def _respond(
-    request: DescribeTopicPartitionsRequest,
-    ctx: RequestContext,
-    is_visible: Callable[[str], bool] | None,
-) -> Steps[DescribeTopicPartitionsResponse]:
-    start_name = "" if request.cursor is None else request.cursor.topic_name
-    asked = dict.fromkeys(each.name for each in request.topics) or ctx.services.image.topics
-    names = yield from in_order(asked)
-    del names[: bisect_left(names, start_name)]
-    if is_visible is not None:
-        yield from keep(names, is_visible)
-    # The page is of one moment, as in Kafka.
-    view = ClusterView(ctx.services, ctx.connection)
-    view.freeze()
-    page, cursor = _page(names, request, ctx)
-    response = DescribeTopicPartitionsResponse(next_cursor=cursor)
-    for name, topic, partitions in page:
-        try:
-            entry = (
-                _unknown(name) if topic is None else (yield from _known(topic, partitions, view))
-            )
-        except Exception as error:
-            code = refusal(error, f"DescribeTopicPartitions of {name}").code
-            entry = DescribeTopicPartitionsResponseTopic(name=name, error_code=code)
-        response.topics.append(entry)
-        yield ENTRY_COST
-    return response
+def _check_cursor(
+    request: DescribeTopicPartitionsRequest, cursor: DescribeTopicPartitionsRequestCursor
+) -> None:
+    if request.topics and all(each.name != cursor.topic_name for each in request.topics):
+        raise RequestError(
+            ErrorCode.INVALID_REQUEST,
+            "DescribeTopicPartitionsRequest topic list should contain the cursor topic: "
+            + cursor.topic_name,
+        )
+    if cursor.partition_index < 0:
+        raise RequestError(
+            ErrorCode.INVALID_REQUEST,
+            "DescribeTopicPartitionsRequest cursor partition must be valid: "
+            f"{cursor.topic_name}-{cursor.partition_index}",
+        )
 
 
 def _page(

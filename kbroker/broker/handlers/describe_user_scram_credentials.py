@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections import Counter
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from kbroker.common.java_order import hash_map_order, string_hash
-from kbroker.common.steps import converted, in_order
+from kbroker.common.java_order import hash_map_key, string_hash
+from kbroker.turns.steps import converted, in_order
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_user_scram_credentials import (
     CredentialInfo,
@@ -20,24 +20,13 @@ from kbroker.wire.messages.describe_user_scram_credentials import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.broker.requests.services import NodeContext
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord
 
 
-def handle(
+async def handle(
     request: DescribeUserScramCredentialsRequest, ctx: NodeContext
-) -> (
-    DescribeUserScramCredentialsResponse | Coroutine[Any, Any, DescribeUserScramCredentialsResponse]
-):
-    return ctx.turns.run(_respond(request, ctx))
-
-
-def _respond(
-    request: DescribeUserScramCredentialsRequest, ctx: NodeContext
-) -> Steps[DescribeUserScramCredentialsResponse]:
+) -> DescribeUserScramCredentialsResponse:
     credentials: dict[str, list[CredentialInfo]] = {}
 
     def add(record: UserScramCredentialRecord) -> None:
@@ -63,10 +52,12 @@ def _respond(
         return result
 
     records = ctx.services.image.kept.scram.values()
-    yield from converted((yield from in_order(records, attrgetter("name", "mechanism"))), add)
+    ordered = await ctx.turns.run(in_order(records, attrgetter("name", "mechanism")))
+    await ctx.turns.run(converted(ordered, add))
     mentions = Counter([each.name for each in request.users or ()] or list(credentials))
-    hashes = dict(zip(mentions, (yield from converted(mentions, string_hash)), strict=True))
-    results = yield from converted(hash_map_order(mentions, hashes.__getitem__), describe)
+    hashes = dict(zip(mentions, await ctx.turns.run(converted(mentions, string_hash)), strict=True))
+    users = await ctx.turns.run(in_order(mentions, hash_map_key(len(mentions), hashes.__getitem__)))
+    results = await ctx.turns.run(converted(users, describe))
     return DescribeUserScramCredentialsResponse(results=results)
 
 

@@ -16,9 +16,8 @@ from typing import TYPE_CHECKING, Final
 from kbroker.broker.errors import refusal
 from kbroker.broker.requests import loggers
 from kbroker.broker.requests.forward import forward_or_refuse
-from kbroker.broker.requests.parts import completed
+from kbroker.broker.requests.parts import filled
 from kbroker.broker.requests.services import Services
-from kbroker.common.steps import CHANGE_COST
 from kbroker.config import ConfigError, ConfigSchema
 from kbroker.config.definition.values import java_integer
 from kbroker.controller.state.configs import (
@@ -54,7 +53,7 @@ async def handle(
     mentions = count_mentions(request.resources)
     answers = []
     for each in request.resources:
-        await ctx.turns.spend(CHANGE_COST)
+        await ctx.turns.step()
         answers.append(_settle(each, mentions, ctx.services, validate_only=request.validate_only))
     rest = [each for each, answer in zip(request.resources, answers, strict=True) if answer is None]
     decided: list[AlterConfigsResourceResponse] = []
@@ -64,7 +63,7 @@ async def handle(
         version = ctx.api_version
         decided = (await forward_or_refuse(asked, ctx, refuse, what, version=version)).responses
         await await_effect((each.resource_type for each in rest), ctx.services)
-    return IncrementalAlterConfigsResponse(responses=completed(answers, decided))
+    return IncrementalAlterConfigsResponse(responses=filled(answers, decided))
 
 
 def refuse(

@@ -6,28 +6,23 @@ type (KIP-559) - v8 reason (KIP-800) - v9 skip assignment (KIP-814)
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.group.classic.join_rules import Client
+from kbroker.broker.requests.results import completed
 from kbroker.common.network.connection_info import java_host_address
 from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.broker.requests.services import RequestContext
     from kbroker.wire.errors import ErrorCode
 
 VERSION_WITH_NULL_PROTOCOL: Final = 7
 
 
-def handle(
-    request: JoinGroupRequest, ctx: RequestContext
-) -> JoinGroupResponse | Coroutine[Any, Any, JoinGroupResponse]:
-    answer = ctx.services.groups.join_group(request, client_of(ctx))
-    if isinstance(answer, JoinGroupResponse):
-        return _fit(answer, ctx.api_version)
-    return _wait(answer, ctx.api_version)
+async def handle(request: JoinGroupRequest, ctx: RequestContext) -> JoinGroupResponse:
+    response = await completed(ctx.services.groups.join_group(request, client_of(ctx)))
+    return _fit(response, ctx.api_version)
 
 
 def client_of(ctx: RequestContext) -> Client:
@@ -44,12 +39,6 @@ def refuse(
     request: JoinGroupRequest, version: int, code: ErrorCode, message: str | None
 ) -> JoinGroupResponse:
     return _fit(JoinGroupResponse(error_code=code), version)
-
-
-async def _wait(
-    answer: Coroutine[Any, Any, JoinGroupResponse], api_version: int
-) -> JoinGroupResponse:
-    return _fit(await answer, api_version)
 
 
 def _fit(response: JoinGroupResponse, api_version: int) -> JoinGroupResponse:

@@ -5,8 +5,9 @@ v3 several members, static ones by their instance id (KIP-345) - v5 reason (KIP-
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
+from kbroker.broker.requests.results import completed
 from kbroker.wire.messages.leave_group import (
     LeaveGroupRequest,
     LeaveGroupResponse,
@@ -14,24 +15,18 @@ from kbroker.wire.messages.leave_group import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.broker.requests.services import RequestContext
 
 VERSION_WITH_MEMBERS: Final = 3
 
 
-def handle(
-    request: LeaveGroupRequest, ctx: RequestContext
-) -> LeaveGroupResponse | Coroutine[Any, Any, LeaveGroupResponse]:
-    if ctx.api_version >= VERSION_WITH_MEMBERS:
-        return ctx.services.groups.leave_group(request, request.members)
-    answer = ctx.services.groups.leave_group(request, [MemberIdentity(member_id=request.member_id)])
-    return _flatten(answer) if isinstance(answer, LeaveGroupResponse) else _wait(answer)
-
-
-async def _wait(answer: Coroutine[Any, Any, LeaveGroupResponse]) -> LeaveGroupResponse:
-    return _flatten(await answer)
+async def handle(request: LeaveGroupRequest, ctx: RequestContext) -> LeaveGroupResponse:
+    has_members = ctx.api_version >= VERSION_WITH_MEMBERS
+    members = request.members if has_members else [MemberIdentity(member_id=request.member_id)]
+    response: LeaveGroupResponse = await completed(
+        ctx.services.groups.leave_group(request, members)
+    )
+    return response if has_members else _flatten(response)
 
 
 def _flatten(response: LeaveGroupResponse) -> LeaveGroupResponse:

@@ -7,10 +7,10 @@ of resources (KIP-1142)
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.requests.cluster_view import ClusterView
-from kbroker.common.steps import converted
+from kbroker.turns.steps import converted
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_config_resources import (
@@ -20,10 +20,9 @@ from kbroker.wire.messages.list_config_resources import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Coroutine
+    from collections.abc import Collection
 
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.record.incremental_compression import Steps
 
 TYPES_SINCE: Final = 1
 # In the order of Kafka's response.
@@ -36,9 +35,9 @@ TYPES: Final = (
 )
 
 
-def handle(
+async def handle(
     request: ListConfigResourcesRequest, ctx: RequestContext
-) -> ListConfigResourcesResponse | Coroutine[Any, Any, ListConfigResourcesResponse]:
+) -> ListConfigResourcesResponse:
     """List resources of the requested types, or of all types if none is given.
 
     Topics and brokers are listed even if they have no overrides.
@@ -49,14 +48,12 @@ def handle(
         wanted = set(request.resource_types) or set(TYPES)
     if not wanted.issubset(TYPES):
         return ListConfigResourcesResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
-    return ctx.turns.run(_respond([each for each in TYPES if each in wanted], ctx))
-
-
-def _respond(types: list[ResourceType], ctx: RequestContext) -> Steps[ListConfigResourcesResponse]:
     response = ListConfigResourcesResponse()
-    for resource_type in types:
-        names = yield from _names(resource_type, ctx)
-        response.config_resources += yield from converted(names, partial(_resource, resource_type))
+    for resource_type in (each for each in TYPES if each in wanted):
+        names = await _names(resource_type, ctx)
+        response.config_resources += await ctx.turns.run(
+            converted(names, partial(_resource, resource_type))
+        )
     return response
 
 
@@ -64,13 +61,13 @@ def _resource(resource_type: ResourceType, name: str) -> ConfigResource:
     return ConfigResource(resource_name=name, resource_type=resource_type)
 
 
-def _names(resource_type: ResourceType, ctx: RequestContext) -> Steps[Collection[str]]:
+async def _names(resource_type: ResourceType, ctx: RequestContext) -> Collection[str]:
     image = ctx.services.image
     if resource_type == ResourceType.TOPIC:
         return image.topics
     if resource_type in (ResourceType.BROKER, ResourceType.BROKER_LOGGER):
         view = ClusterView(ctx.services, ctx.connection)
         return [str(node.node_id) for node in view.nodes()]
-    return (
-        yield from converted(image.configs, lambda key: key[1] if key[0] == resource_type else None)
+    return await ctx.turns.run(
+        converted(image.configs, lambda key: key[1] if key[0] == resource_type else None)
     )

@@ -14,9 +14,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import TURN_COST, Turns
 from kbroker.broker.requests.parts import NAME, each_once
 from kbroker.storage.log.timestamp_search import offset_for_timestamp, offset_of_max_timestamp
+from kbroker.turns.driver import ORDINARY_LOGS, Turns
+from kbroker.turns.steps import ORDINARY_ENTRIES
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsPartitionResponse,
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine
 
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.list_offsets import ListOffsetsPartition
 
 LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3
@@ -47,8 +48,6 @@ NEVER = 1 << 15
 OFFSET_NOT_AVAILABLE_VERSION = 5
 CONSUMER_REPLICA_ID, DEBUGGING_REPLICA_ID = -1, -2  # the latter may ask any replica
 ISOLATION_LEVELS = (0, 1)  # read uncommitted, read committed
-LOOK_UP_COST = TURN_COST // 256
-SEARCH_COST = TURN_COST // 32  # by time, which reads the indexes and a batch
 
 
 def handle(
@@ -57,8 +56,8 @@ def handle(
     if ctx.api_version == 0:
         from kbroker.broker.requests.list_offsets_v0 import list_segment_offsets
 
-        return Turns().run(list_segment_offsets(request, ctx))
-    return Turns().run(_respond(request, ctx))
+        return Turns().run_eagerly(list_segment_offsets(request, ctx))
+    return Turns().run_eagerly(_respond(request, ctx))
 
 
 def _respond(request: ListOffsetsRequest, ctx: RequestContext) -> Steps[ListOffsetsResponse]:
@@ -96,7 +95,8 @@ def _respond(request: ListOffsetsRequest, ctx: RequestContext) -> Steps[ListOffs
                 continue
             answers.append(_answer(topic.name, wanted, request, ctx))
             is_search = wanted.timestamp >= 0 or wanted.timestamp == MAX_TIMESTAMP
-            yield SEARCH_COST if is_search else LOOK_UP_COST
+            # A search reads files, so fewer of them make an ordinary request.
+            yield ORDINARY_ENTRIES // ORDINARY_LOGS if is_search else 1
     return response
 
 

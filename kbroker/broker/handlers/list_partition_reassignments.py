@@ -8,7 +8,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward
-from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.messages.list_partition_reassignments import (
     ListPartitionReassignmentsResponse,
     OngoingPartitionReassignment,
@@ -28,7 +27,7 @@ async def handle(
 ) -> ListPartitionReassignmentsResponse:
     """Ask the controller, which decides in one turn. A large response is encoded in turns."""
     response = await forward(request, ctx)
-    await ctx.turns.spend(sum(len(topic.partitions) for topic in response.topics) * ENTRY_COST)
+    await ctx.turns.step(sum(len(topic.partitions) for topic in response.topics))
     return response
 
 

@@ -29,11 +29,11 @@ from kbroker.broker.requests.cluster_view import NO_NODE, ClusterView, at_one_of
 from kbroker.broker.requests.forward import forward_or_refuse
 from kbroker.broker.requests.results import completed
 from kbroker.common.java_order import combined_hash, scala_set_order
-from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
 from kbroker.controller.topic_names import (
     INTERNAL_TOPICS,
     invalid_topic_name,
 )
+from kbroker.turns.steps import LARGE_ENTRIES, converted
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_topics import (
@@ -57,7 +57,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.services import RequestContext
     from kbroker.config import BrokerConfig
     from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage, TopicImage
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
 
     Wanted = Collection[str] | Collection[bytes] | None  # names, ids, or None for all topics
     # A wanted name or id, its topic if that exists, and the topic's indexes and partitions.
@@ -73,7 +73,6 @@ TOLD_OF_A_TOPIC = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.UNKNOWN_SERVER_E
 # Limits the wait for missing topics, also on a single node, whose controller requests may take
 # longer. Clients use the same connection for topics that exist.
 CREATION_S_MAX = 1.0
-COPY_COST = ENTRY_COST // 8  # of one partition
 
 log = logging.getLogger("kbroker.metadata")
 
@@ -84,8 +83,8 @@ def handle(
     image = ctx.services.image
     answer = _Answer(request, ctx)
     if request.topics is None or (not request.topics and ctx.api_version == 0):
-        if sum(image.replica_counts.values()) > ENTRIES_A_STEP:
-            return ctx.turns.run(answer.in_steps(None, by_id=False))
+        if sum(image.replica_counts.values()) > LARGE_ENTRIES:
+            return ctx.turns.run_eagerly(answer.in_steps(None, by_id=False))
         for topic in image.topics.values():
             answer.add(topic)
         return answer.response()
@@ -129,7 +128,7 @@ def _respond_by_id(
         elif topic_id != ZERO_UUID:
             answer.add_missing(topic_id)
     if _is_large(known, topics):
-        return ctx.turns.run(answer.in_steps(known, by_id=True))
+        return ctx.turns.run_eagerly(answer.in_steps(known, by_id=True))
     for topic_id in known:
         answer.add(topics[topic_id])
     return answer.response()
@@ -140,7 +139,7 @@ def _respond_by_name(
 ) -> MetadataResponse | Coroutine[object, object, MetadataResponse]:
     topics = ctx.services.image.topics
     if _is_large(names, topics):
-        return ctx.turns.run(answer.in_steps(names, by_id=False))
+        return ctx.turns.run_eagerly(answer.in_steps(names, by_id=False))
     for name in names:
         if name in topics:
             answer.add(topics[name])
@@ -153,7 +152,7 @@ def _is_large(wanted: Collection[Any], topics: Mapping[Any, TopicImage]) -> bool
     entries = 0
     for key in wanted:
         entries += len(topics[key].partitions) if key in topics else 1
-        if entries > ENTRIES_A_STEP:
+        if entries > LARGE_ENTRIES:
             return True
     return False
 
@@ -271,7 +270,7 @@ class _Answer:
 
     def in_steps(self, wanted: Wanted, *, by_id: bool) -> Steps[MetadataResponse]:
         """Build a large response from the metadata of one moment, as Kafka does."""
-        yield STEP_COST_MAX  # nothing is read before this pause, on which the cache relies
+        yield LARGE_ENTRIES + 1  # at least; the cache relies on this pause before any reading
         copied = yield from at_one_offset(self._image, lambda: self._copy(wanted, by_id=by_id))
         copied.reverse()
         while copied:
@@ -284,7 +283,7 @@ class _Answer:
                 except Exception as error:
                     answer = _refused(error, topic.name, topic.topic_id)
                 self._topics.append(answer)
-            yield ENTRY_COST
+            yield
         return self.response()
 
     def _copy(self, wanted: Wanted, *, by_id: bool) -> Steps[list[Copied]]:
@@ -296,11 +295,11 @@ class _Answer:
             partitions = {} if topic is None else topic.partitions
             found: list[PartitionCopy] = []
             left = iter(partitions.values())
-            while part := copies(islice(left, ENTRIES_A_STEP)):
+            while part := copies(islice(left, LARGE_ENTRIES)):
                 found += part
-                yield len(part) * COPY_COST
+                yield
             copied.append((key, topic, list(partitions), found))
-            yield ENTRY_COST // 2
+            yield
         return copied
 
     def _partitions(

@@ -4,9 +4,10 @@ the group reads.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.parts import NAME, each_once
+from kbroker.broker.requests.results import completed
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,
@@ -17,14 +18,10 @@ from kbroker.wire.messages.offset_delete import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.broker.requests.services import RequestContext
 
 
-def handle(
-    request: OffsetDeleteRequest, ctx: RequestContext
-) -> OffsetDeleteResponse | Coroutine[Any, Any, OffsetDeleteResponse]:
+async def handle(request: OffsetDeleteRequest, ctx: RequestContext) -> OffsetDeleteResponse:
     """Ask the coordinator even if no topic exists, since a group error takes precedence."""
     image = ctx.services.image
     unknown: list[OffsetDeleteResponseTopic] = []
@@ -48,17 +45,7 @@ def handle(
         elif asked.partitions:
             known.append(asked)
     request.topics = known
-    answer = ctx.services.groups.delete_offsets(request)
-    if isinstance(answer, OffsetDeleteResponse):
-        return _merge(unknown, answer)
-    return _wait(unknown, answer)
-
-
-async def _wait(
-    unknown: list[OffsetDeleteResponseTopic],
-    answer: Coroutine[Any, Any, OffsetDeleteResponse],
-) -> OffsetDeleteResponse:
-    return _merge(unknown, await answer)
+    return _merge(unknown, await completed(ctx.services.groups.delete_offsets(request)))
 
 
 def _merge(

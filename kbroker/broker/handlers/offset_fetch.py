@@ -13,8 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.group.errors import fetch_error
 from kbroker.broker.errors import refusal
-from kbroker.common.steps import ENTRY_COST, converted, keep
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once, converted, keep
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.offset_fetch import (
@@ -34,7 +33,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.requests.services import RequestContext
     from kbroker.controller.image.metadata_image import MetadataImage
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
 
     Answer = OffsetFetchResponseGroup | Coroutine[Any, Any, OffsetFetchResponseGroup]
 
@@ -78,7 +77,7 @@ def _fetch_some(
     answers = []
     for group in left:
         answers.append(answer := _fetch(group, ctx, require_stable=request.require_stable))
-        if not isinstance(answer, OffsetFetchResponseGroup) and ctx.turns.is_over:
+        if not isinstance(answer, OffsetFetchResponseGroup) and ctx.turns.is_over():
             break
     return answers
 
@@ -108,7 +107,7 @@ async def _wait_for(
     try:
         response = await answer
         if ctx.api_version >= VERSION_WITH_TOPIC_IDS:
-            await ctx.turns.finish(_complete(response, unknown, ctx))
+            await ctx.turns.run(_complete(response, unknown, ctx))
         return response
     except Exception as error:
         return _refused(group, ctx, error)
@@ -142,7 +141,7 @@ async def _wait(
         answers = _fetch_some(left, request, ctx)
     if ctx.api_version >= VERSION_WITH_GROUPS:
         return OffsetFetchResponse(groups=groups)
-    return await ctx.turns.finish(_of_one_group(*groups))
+    return await ctx.turns.run(_of_one_group(*groups))
 
 
 def _respond(groups: list[OffsetFetchResponseGroup], api_version: int) -> OffsetFetchResponse:
@@ -159,7 +158,7 @@ def _of_one_group(group: OffsetFetchResponseGroup) -> Steps[OffsetFetchResponse]
         topic = group.topics.pop()
         partitions = yield from converted(topic.partitions, _before_groups)
         response.topics.append(OffsetFetchResponseTopic(name=topic.name, partitions=partitions))
-        yield ENTRY_COST
+        yield
     return response
 
 

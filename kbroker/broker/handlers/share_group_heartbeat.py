@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.types import SHARE
+from kbroker.broker.requests.results import completed
 from kbroker.broker.share_delivery.checks import check_enabled, check_member_id
 from kbroker.wire.errors import RequestError
 from kbroker.wire.messages.share_group_heartbeat import (
@@ -16,14 +17,12 @@ from kbroker.wire.messages.share_group_heartbeat import (
 from .join_group import client_of
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.broker.requests.services import RequestContext
 
 
-def handle(
+async def handle(
     request: ShareGroupHeartbeatRequest, ctx: RequestContext
-) -> ShareGroupHeartbeatResponse | Coroutine[Any, Any, ShareGroupHeartbeatResponse]:
+) -> ShareGroupHeartbeatResponse:
     services = ctx.services
     try:
         check_enabled(services.image)
@@ -32,9 +31,11 @@ def handle(
         return ShareGroupHeartbeatResponse(error_code=error.code)
     SHARE.rules_class.check_heartbeat(request)
     initialize = partial(services.shares.service.group_state.initialize_soon, request.group_id)
-    return services.groups.decide_modern(
+    result = services.groups.decide_modern(
         SHARE,
         request.group_id,
         lambda rules, now: rules.decide_heartbeat(request, client_of(ctx), initialize, now),
         ShareGroupHeartbeatResponse,
     )
+    response: ShareGroupHeartbeatResponse = await completed(result)
+    return response

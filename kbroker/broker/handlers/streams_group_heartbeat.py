@@ -6,9 +6,10 @@ v1 the acceptable recovery lag, and the status MISSING_CLIENT_TAGS
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.group.types import STREAMS
+from kbroker.broker.requests.results import completed
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.streams_group_heartbeat import (
     StreamsGroupHeartbeatRequest,
@@ -19,21 +20,20 @@ from .join_group import client_of
 from .metadata import auto_create
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
+    from collections.abc import Callable
 
     from kbroker.broker.requests.services import RequestContext
     from kbroker.wire.messages.create_topics import CreatableTopic
 
-    Responding = StreamsGroupHeartbeatResponse | Coroutine[Any, Any, StreamsGroupHeartbeatResponse]
 
 FAILURES_SHOWN: Final = 3
 
 
-def handle(
+async def handle(
     request: StreamsGroupHeartbeatRequest,
     ctx: RequestContext,
     may_create: Callable[[str], bool] = lambda topic: True,
-) -> Responding:
+) -> StreamsGroupHeartbeatResponse:
     """Serve a heartbeat. Internal topics are created only if `may_create` allows all of them."""
     services = ctx.services
     if not STREAMS.is_enabled(services.config, services.image):
@@ -46,18 +46,20 @@ def handle(
         lambda rules, now: rules.decide_heartbeat(request, client_of(ctx), missing.extend, now),
         StreamsGroupHeartbeatResponse,
     )
-    return _respond_after_creating(result, missing, may_create, ctx) if missing else result
+    response: StreamsGroupHeartbeatResponse = await completed(result)
+    if missing:
+        await _create_missing(response, missing, may_create, ctx)
+    return response
 
 
-async def _respond_after_creating(
-    result: Responding,
+async def _create_missing(
+    response: StreamsGroupHeartbeatResponse,
     topics: list[CreatableTopic],
     may_create: Callable[[str], bool],
     ctx: RequestContext,
-) -> StreamsGroupHeartbeatResponse:
+) -> None:
     from kbroker.broker.coordinators.group.streams.status import StatusCode
 
-    response = result if isinstance(result, StreamsGroupHeartbeatResponse) else await result
     # A heartbeat whose records were not committed has no status, and so creates nothing.
     for status in response.status or ():
         if status.status_code == StatusCode.MISSING_INTERNAL_TOPICS:
@@ -65,7 +67,6 @@ async def _respond_after_creating(
                 status.status_detail += f"; Unauthorized to CREATE on topics {','.join(denied)}."
             elif failures := await _create(topics, ctx):
                 status.status_detail += f"; Creation failed: {failures}."
-    return response
 
 
 async def _create(topics: list[CreatableTopic], ctx: RequestContext) -> str:

@@ -6,24 +6,22 @@ v3 static members (KIP-345) - v5 protocol type and name, which are mandatory (KI
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
+from kbroker.broker.requests.results import completed
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.broker.requests.services import RequestContext
 
 VERSION_WITH_PROTOCOL: Final = 5
 
 
-def handle(
-    request: SyncGroupRequest, ctx: RequestContext
-) -> SyncGroupResponse | Coroutine[Any, Any, SyncGroupResponse]:
+async def handle(request: SyncGroupRequest, ctx: RequestContext) -> SyncGroupResponse:
     if ctx.api_version >= VERSION_WITH_PROTOCOL and (
         request.protocol_type is None or request.protocol_name is None
     ):
         return SyncGroupResponse(error_code=ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-    return ctx.services.groups.sync_group(request)
+    response: SyncGroupResponse = await completed(ctx.services.groups.sync_group(request))
+    return response

@@ -14,13 +14,13 @@ from kbroker.broker.coordinators.runtime.result import Writer
 from kbroker.broker.coordinators.transaction.gate import Entry
 from kbroker.broker.coordinators.transaction.rules import ProducerAndEpoch
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import Turns
 from kbroker.broker.requests.committed_topics import merge, take_out_unknown
 from kbroker.broker.requests.transactional import ADDING_COMMIT_VERSION
-from kbroker.common.steps import ENTRIES_A_STEP
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage.producer.transaction_verification import HAS_BEGUN
 from kbroker.storage.record.batch import NO_SEQUENCE
+from kbroker.turns.driver import Turns
+from kbroker.turns.steps import LARGE_ENTRIES
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequest,
@@ -62,7 +62,7 @@ async def handle(request: TxnOffsetCommitRequest, ctx: RequestContext) -> TxnOff
         except Exception as error:
             what = f"TxnOffsetCommit of group {request.group_id!r}"
             answer = ctx.services.groups.refuse_commit(commit, refusal(error, what).code)
-    if len(request.topics) > ENTRIES_A_STEP:
+    if len(request.topics) > LARGE_ENTRIES:
         await Turns().pause()  # the atomic write has taken a long turn already
     return _answer(merge(unknown, answer), ctx.api_version)
 

@@ -7,11 +7,10 @@ v2 transaction version (KIP-890)
 from __future__ import annotations
 
 from itertools import islice
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.runtime.marker import Marker
-from kbroker.broker.partitions.turns import TURN_COST, Turns
-from kbroker.broker.requests.results import after_steps
+from kbroker.turns.driver import ORDINARY_LOGS, Turns
 from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarkerPartitionResult,
     WritableTxnMarkerResult,
@@ -22,19 +21,31 @@ from kbroker.wire.messages.write_txn_markers import (
 
 if TYPE_CHECKING:
     from kbroker.broker.coordinators.transaction.marker_writer import Written
-    from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.messages.write_txn_markers import WritableTxnMarker
 
     Writes = list[tuple[WritableTxnMarker, Written]]
 
-MARKERS_A_TURN: Final = 64
 
-
-def handle(request: WriteTxnMarkersRequest, ctx: RequestContext) -> Result:
-    return after_steps(_write(request, ctx), _respond, Turns())
+async def handle(request: WriteTxnMarkersRequest, ctx: RequestContext) -> WriteTxnMarkersResponse:
+    turns = Turns(ORDINARY_LOGS)
+    writes: Writes = []
+    for asked in request.markers:
+        marker = Marker(
+            asked.producer_id,
+            asked.producer_epoch,
+            asked.transaction_result,
+            asked.coordinator_epoch,
+            asked.transaction_version,
+        )
+        left = ((topic.name, index) for topic in asked.topics for index in topic.partition_indexes)
+        while partitions := list(islice(left, ORDINARY_LOGS)):
+            writes.append((asked, ctx.services.marker_writer.write(marker, partitions)))
+            await turns.step(len(partitions))
+    for _, written in writes:
+        await written.wait()
+    return _response(writes)
 
 
 def refuse(
@@ -58,35 +69,6 @@ def refuse(
             for marker in request.markers
         ]
     )
-
-
-def _write(request: WriteTxnMarkersRequest, ctx: RequestContext) -> Steps[Writes]:
-    writes: Writes = []
-    for asked in request.markers:
-        marker = Marker(
-            asked.producer_id,
-            asked.producer_epoch,
-            asked.transaction_result,
-            asked.coordinator_epoch,
-            asked.transaction_version,
-        )
-        left = ((topic.name, index) for topic in asked.topics for index in topic.partition_indexes)
-        while partitions := list(islice(left, MARKERS_A_TURN)):
-            writes.append((asked, ctx.services.marker_writer.write(marker, partitions)))
-            yield len(partitions) * TURN_COST // MARKERS_A_TURN
-    return writes
-
-
-def _respond(writes: Writes) -> Result:
-    if any(written.waiting for _, written in writes):
-        return _later(writes)
-    return _response(writes)
-
-
-async def _later(writes: Writes) -> WriteTxnMarkersResponse:
-    for _, written in writes:
-        await written.wait()
-    return _response(writes)
 
 
 def _response(writes: Writes) -> WriteTxnMarkersResponse:

@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import Turns
 from kbroker.common.containment import contain, contained
 from kbroker.storage.cleaner.cleanable_offsets import dirty_part, whole_part
 from kbroker.storage.errors import CleaningAborted, DiskError, DiskFull, StorageError
 from kbroker.storage.record.batch import INT64_MAX
+from kbroker.turns.driver import Turns
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -38,7 +38,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("kbroker.cleaner")
 
-LOOKED_AT_A_TURN: Final = 200
 # Bytes cleaned between two checks of whether the event loop has work.
 STEP_BYTES_MAX: Final = 32 * 1024
 # While the event loop is idle, a step continues for this many bytes, or this long at the allowed
@@ -138,7 +137,7 @@ class LogCleaner:
         largest = -1.0
         turns = Turns()
         for partition in self._table:
-            await turns.count(LOOKED_AT_A_TURN)
+            await turns.step()
             if (
                 partition.offline
                 or not partition.log.config.compacts

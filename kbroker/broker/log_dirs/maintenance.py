@@ -15,11 +15,12 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.broker.partitions.turns import Turns
 from kbroker.common import descriptors
 from kbroker.common.containment import contain, contained
 from kbroker.storage.errors import DiskError, DiskFull
 from kbroker.storage.log.retention import retention
+from kbroker.turns.driver import Turns
+from kbroker.turns.steps import ENTRIES_A_STEP
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -32,11 +33,7 @@ if TYPE_CHECKING:
     from .store import LogStore
 
 DELETION_POLL_MS = 1000
-# The logs that a checkpoint processes per turn, and its maximum number of turns.
-CHANGES_A_TURN = 200
-TURNS_MAX = 10_000
-# Partitions per turn, for work that only inspects them.
-LOOKED_AT_A_TURN = 200
+CHANGES_MAX = 2_000_000  # that a checkpoint collects in turns
 NEVER_S = 10.0 * 365 * 86_400  # an interval longer than this is never reached
 
 
@@ -148,7 +145,7 @@ class Maintenance:
         now_ms = self._clock.wall_ms()
         turns = Turns()
         for partition in self._table:
-            await turns.count(LOOKED_AT_A_TURN)
+            await turns.step()
             opened = partition.log
             if (
                 not partition.offline
@@ -162,9 +159,9 @@ class Maintenance:
         now_ms = self._clock.wall_ms()
         turns = Turns()
         for partition in self._table:
-            await turns.count(LOOKED_AT_A_TURN)
+            await turns.step()
             for _ in partition.log.producer_expiry(now_ms):
-                await turns.count(LOOKED_AT_A_TURN)
+                await turns.step(ENTRIES_A_STEP)
         await trio.lowlevel.checkpoint()
 
     def _offsets_interval_ms(self) -> int:
@@ -189,10 +186,11 @@ class Maintenance:
         `note(n)` processes at most n changes and returns their number. Later changes may be left to
         `writes`, so that a busy broker still finishes.
         """
-        for _ in range(TURNS_MAX):
-            if note(CHANGES_A_TURN) < CHANGES_A_TURN:
+        turns = Turns()
+        for _ in range(0, CHANGES_MAX, ENTRIES_A_STEP):
+            if note(ENTRIES_A_STEP) < ENTRIES_A_STEP:
                 break
-            await trio.lowlevel.checkpoint()
+            await turns.step(ENTRIES_A_STEP)
         await self._in_thread(writes(), self._store.checkpoint_limiter)
 
     async def _in_thread(

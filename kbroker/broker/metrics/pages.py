@@ -16,7 +16,7 @@ from __future__ import annotations
 import marshal
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from kbroker.broker.partitions.turns import Turns
+from kbroker.turns.driver import Turns
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -27,15 +27,13 @@ if TYPE_CHECKING:
 
 # Samples and bundles together. A page ends with the bundle that reaches this.
 PAGE_ITEMS: Final = 256
-PAGES_A_TURN: Final = 4  # reading samples is quicker than rendering them
 
 
 async def pages_of(bundles: Iterable[Sequence[Sample]]) -> list[bytes]:
     """Pack the samples of a source, in turns."""
     pages = []
     samples: list[Sample] = []
-    items, turns = 0, Turns()
-    await turns.count(PAGES_A_TURN)
+    items, turns = 0, Turns(ordinary=0)
     for bundle in bundles:
         samples += bundle
         items += 1 + len(bundle)
@@ -43,7 +41,7 @@ async def pages_of(bundles: Iterable[Sequence[Sample]]) -> list[bytes]:
             if samples:
                 pages.append(page_of(samples))
             samples, items = [], 0
-            await turns.count(PAGES_A_TURN)
+            await turns.step()
     return [*pages, page_of(samples)] if samples else pages
 
 

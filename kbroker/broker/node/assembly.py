@@ -15,7 +15,6 @@ from kbroker.broker.handlers import api_versions
 from kbroker.broker.partitions.fetch_sessions import FetchSessionCache
 from kbroker.broker.partitions.table import PartitionTable
 from kbroker.broker.partitions.throttles import leader_throttle
-from kbroker.broker.partitions.turns import Turns
 from kbroker.broker.requests.services import Services
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.broker.server.limits import ConnectionLimits
@@ -24,6 +23,7 @@ from kbroker.broker.telemetry import Telemetry
 from kbroker.config import DynamicConfigs
 from kbroker.config.parsers.listeners import inter_broker_listener
 from kbroker.controller.features import CORDONED_DIRECTORIES_SINCE, levels_of
+from kbroker.turns.driver import Turns
 
 from .addresses import broker_address
 from .channels.broker_channel import BrokerChannel

@@ -16,11 +16,11 @@ import trio
 
 from kbroker.broker.log_dirs.store import OfflineLogDir
 from kbroker.broker.partitions.partition import NO_LEADER_EPOCH, Partition
-from kbroker.broker.partitions.turns import Turns
 from kbroker.config import log_config
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
 from kbroker.controller.image.parts import LOST_DIRECTORY, NO_LEADER
 from kbroker.storage.errors import DiskError, DiskFull, StorageError
+from kbroker.turns.driver import ORDINARY_LOGS, Turns
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 
@@ -41,9 +41,6 @@ if TYPE_CHECKING:
     from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage, TopicImage
     from kbroker.storage.log_dir.log_dir import LogDir
 
-# Creating or removing a log takes about 0.5 ms, and more on a slow disk.
-PARTITIONS_A_TURN: Final = 16
-RECONFIGURED_A_TURN: Final = 500
 FAILED_AGAIN_MAX: Final = 16
 
 log = logging.getLogger("kbroker.publisher")
@@ -113,33 +110,33 @@ class Publisher:
                 await self._delete_topics(delta.topics_deleted.values())
             turns = Turns()
             for resource in delta.configs_changed:
-                await turns.count(RECONFIGURED_A_TURN)
+                await turns.step()
                 self._configs.apply([resource])
             if self._reconfigured:
                 await self._reconfigure()
-            turns = Turns()
+            turns = Turns(ORDINARY_LOGS)
             for topic_id, indexes in delta.partitions_changed.items():
                 topic = image.topics_by_id[topic_id]
                 for index in sorted(indexes):
-                    await turns.count(PARTITIONS_A_TURN)
+                    await turns.step()
                     await self._store.forget_predecessor(topic.name, index)
                     await self._follow(topic, index, image.metadata_version)
             while self._led_before and self._is_registered():
                 # A controller normally elects anew when a broker registers, so none are left.
                 (topic_id, index), _ = self._led_before.popitem()
                 if topic_id in image.topics_by_id:
-                    await turns.count(PARTITIONS_A_TURN)
+                    await turns.step()
                     await self._follow(image.topics_by_id[topic_id], index, image.metadata_version)
             self._news.tell(image)
 
     async def open_awaiting_space(self, image: MetadataImage) -> None:
         """Retry opening the logs that hit a full disk, stopping after too many failures."""
-        turns = Turns()
+        turns = Turns(ORDINARY_LOGS)
         failures = 0
         for topic_id, index in list(self._awaiting_space):
             if failures == FAILED_AGAIN_MAX:
                 return
-            await turns.count(PARTITIONS_A_TURN)
+            await turns.step()
             self._awaiting_space.pop((topic_id, index), None)
             topic = image.topics_by_id.get(topic_id)
             if topic is not None:
@@ -256,15 +253,15 @@ class Publisher:
 
     async def _delete_topics(self, topics: Collection[TopicImage]) -> None:
         directories: dict[LogDir, None] = {}
-        turns = Turns()
+        turns = Turns(ORDINARY_LOGS)
         for topic in topics:
             for index in topic.partitions:
                 if self._table.why_missing(topic.name, index) is ErrorCode.KAFKA_STORAGE_ERROR:
-                    await turns.count(PARTITIONS_A_TURN)
+                    await turns.step()
                     self._delete_unopened(topic, index, directories)
             self._configs.changed(ResourceType.TOPIC, topic.name)
             for partition in self._table.remove(topic.name, topic.topic_id):
-                await turns.count(PARTITIONS_A_TURN)
+                await turns.step()
                 await self._delete(partition, directories)
         # Sync before a topic of the same name can be created, once per directory since syncs are
         # slow.
@@ -321,7 +318,7 @@ class Publisher:
         topics, self._reconfigured = self._reconfigured, {}
         turns = Turns()
         for partition in self._partitions_of(topics):
-            await turns.count(RECONFIGURED_A_TURN)
+            await turns.step()
             partition.reconfigure(log_config(self._configs.topic(partition.topic)))
             self._moves.reconfigure(partition)
 

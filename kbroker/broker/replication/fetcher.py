@@ -20,7 +20,6 @@ import trio
 
 from kbroker.broker.log_once import LogOnce
 from kbroker.broker.partitions.follower_writes import append_fetched, wait_flushed
-from kbroker.broker.partitions.turns import Turns
 from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
 from kbroker.client.errors import ClientError, Disconnected, check, error_code
 from kbroker.common.alarm import Alarm
@@ -28,6 +27,7 @@ from kbroker.common.containment import contain
 from kbroker.common.jobs import keep_running
 from kbroker.storage.errors import DiskError, DiskFull, RollDue, StorageError
 from kbroker.storage.record.any_format import first_offset
+from kbroker.turns.driver import Turns
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (
@@ -68,7 +68,6 @@ NO_SESSION: Final = 0
 EPOCH_INITIAL: Final = 0
 
 Key = tuple[bytes, int]  # topic id, partition
-TURN_S: Final = 0.002  # of work between two checkpoints
 
 log = logging.getLogger("kbroker.replication")
 
@@ -341,11 +340,11 @@ class Fetcher:
     # Responses
 
     async def _take(self, response: FetchResponse) -> None:
-        turns = Turns()
+        turns = Turns(ordinary=0)
         flushing: dict[Key, Following] = {}
         for topic in response.responses:
             for data in topic.partitions:
-                await turns.spend_time(TURN_S)
+                await turns.step()
                 key = (topic.topic_id, data.partition_index)
                 following = self._following.get(key)
                 if following is None or not following.is_asked:

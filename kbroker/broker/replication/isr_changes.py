@@ -15,9 +15,9 @@ import trio
 
 from kbroker.broker.log_once import LogOnce
 from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, isr_refused
-from kbroker.broker.partitions.turns import Turns
 from kbroker.common.jobs import keep_running
 from kbroker.common.stall_guard import StallGuard
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition import (
     AlterPartitionRequest,
@@ -40,7 +40,6 @@ if TYPE_CHECKING:
 RETRY_S: Final = 0.05
 REFUSED_S: Final = 0.5  # delay before leaders reconsider a rejected change
 CHANGES_A_REQUEST_MAX: Final = 5_000
-LOOKED_AT_A_TURN: Final = 200
 # Errors that are not retried: the controller has newer state or has applied the change, and the
 # next metadata will show it.
 FINAL: Final = frozenset(
@@ -118,7 +117,7 @@ class IsrChanges:
     async def _check_all(self) -> None:
         turns = Turns()
         for partition in self._table:
-            await turns.count(LOOKED_AT_A_TURN)
+            await turns.step()
             check_followers(partition)
 
     async def _tell(self) -> None:

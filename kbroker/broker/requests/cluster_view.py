@@ -13,7 +13,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from kbroker.controller.image.parts import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.services import Services
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.controller.image.metadata_image import BrokerImage, MetadataImage, PartitionImage
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
 
 T = TypeVar("T")
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import ELEMENT_COST
 from kbroker.broker.requests.services import ControllerServices
 from kbroker.controller.channel import Caller
 from kbroker.wire.errors import ErrorCode
@@ -14,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.broker.requests.services import NodeContext
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message, Request
 
     ResponseT = TypeVar("ResponseT", bound=Message)
@@ -27,7 +26,7 @@ async def forward(request: Request[ResponseT], ctx: NodeContext) -> ResponseT:
     """
     response = await ctx.services.controller.forward(request, _caller(ctx, ctx.api_version))
     # A small request can have a large response, which is then encoded in turns too.
-    await ctx.turns.finish(_measure(response))
+    await ctx.turns.run(_measure(response))
     return response
 
 
@@ -60,10 +59,10 @@ async def forward_or_refuse(
 
 
 def _measure(response: Message) -> Steps[None]:
-    """Yield the cost of encoding the response's results, and the lists in those."""
+    """Count the response's results, and the entries of the lists in those."""
     for results in _struct_lists(response):
         for result in results:
-            yield (1 + sum(map(len, _struct_lists(result)))) * ELEMENT_COST
+            yield 1 + sum(map(len, _struct_lists(result)))
 
 
 def _struct_lists(struct: Any) -> list[list[Any]]:

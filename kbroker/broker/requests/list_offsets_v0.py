@@ -9,7 +9,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import TURN_COST
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsPartitionResponse,
@@ -19,14 +18,13 @@ from kbroker.wire.messages.list_offsets import (
 
 if TYPE_CHECKING:
     from kbroker.storage.log.unified_log import Log
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest
 
     from .services import RequestContext
 
 LATEST, EARLIEST = -1, -2
 CONSUMER_REPLICA_ID, DEBUGGING_REPLICA_ID = -1, -2  # the latter may ask any replica
-LOOK_UP_COST = TURN_COST // 128
 
 
 def list_segment_offsets(
@@ -39,7 +37,7 @@ def list_segment_offsets(
         response.topics.append(ListOffsetsTopicResponse(name=topic.name, partitions=results))
         for wanted in topic.partitions:
             results.append(_result(topic.name, wanted, request.replica_id, ctx))
-            yield LOOK_UP_COST
+            yield
     return response
 
 

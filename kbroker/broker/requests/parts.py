@@ -30,7 +30,7 @@ def each_once(
     return list(merged.values())
 
 
-def completed(answers: Sequence[PartT | None], others: Sequence[PartT]) -> list[PartT]:
+def filled(answers: Sequence[PartT | None], others: Sequence[PartT]) -> list[PartT]:
     """Fill the None entries of `answers` from `others`, in order."""
     assert sum(each is None for each in answers) == len(others), "each place gets an answer"
     rest = iter(others)

@@ -1,10 +1,14 @@
-"""Gets or changes a handler's response, whether the handler returns it at once or later."""
+"""Gets or changes a handler's response, whether the handler returns it at once or later.
+
+Only the handlers of `HOT_APIS` (`apis.py`) choose between the two. `then`, `catch` and `amended`
+are for their rules, and for wrappers of all APIs. Other code awaits `completed`.
+"""
 
 from __future__ import annotations
 
 import types
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import trio
 
@@ -13,8 +17,6 @@ from .delayed import DelayedOperation
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Generator
 
-    from kbroker.broker.partitions.turns import Turns
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
 
     # A response, something to await for it, or None if the request has no response.
@@ -78,37 +80,6 @@ def _amend(amend: Callable[[Any], None], response: Any) -> Any:
     if response is not None:
         amend(response)
     return response
-
-
-def amended_in_turns(result: Result, amend: Callable[[Any], Steps[object]], turns: Turns) -> Result:
-    """Do as `amended` does, for a change whose cost grows with the response."""
-    if isinstance(result, AWAITABLE):
-        return _amend_later(result, amend, turns)
-    return None if result is None else turns.run(_amending(result, amend))
-
-
-def _amending(response: Any, amend: Callable[[Any], Steps[object]]) -> Steps[Any]:
-    yield from amend(response)
-    return response
-
-
-async def _amend_later(
-    result: Awaitable[Any], amend: Callable[[Any], Steps[object]], turns: Turns
-) -> Any:
-    response = await result
-    return None if response is None else await turns.finish(_amending(response, amend))
-
-
-def after_steps(steps: Steps[T], proceed: Callable[[T], Result], turns: Turns) -> Result:
-    """Run the steps in turns, and return the result that `proceed` makes of theirs."""
-    done = turns.run(steps)
-    if isinstance(done, types.CoroutineType):
-        return _proceed_later(done, proceed)
-    return proceed(cast("T", done))
-
-
-async def _proceed_later(work: Awaitable[T], proceed: Callable[[T], Result]) -> Any:
-    return await completed(proceed(await work))
 
 
 async def timed(work: Awaitable[T], note: Callable[[float], None]) -> T:

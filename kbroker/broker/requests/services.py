@@ -12,9 +12,8 @@ from typing import TYPE_CHECKING, ClassVar, Protocol
 
 import trio
 
-from kbroker.broker.partitions.turns import Turns
-
 from .refused_batches import RefusedBatches
+from .response_turns import Queue, ResponseTurns
 
 if TYPE_CHECKING:
     import random
@@ -33,7 +32,6 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.producer_ids import ProducerIdPool
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.broker.partitions.throttles import Throttle
-    from kbroker.broker.partitions.turns import Queue
     from kbroker.broker.share_delivery.host import ShareHost
     from kbroker.broker.telemetry import Telemetry
     from kbroker.common.clock import Clock
@@ -42,6 +40,7 @@ if TYPE_CHECKING:
     from kbroker.controller.channel import ForwardingChannel
     from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.security.authorization.authorizer import Authorizer
+    from kbroker.turns.driver import Turns
     from kbroker.wire.message import Message
     from kbroker.wire.messages.api_versions import ApiVersion
 
@@ -185,20 +184,20 @@ class RequestContext:
         self.partition_checks: tuple[Callable[[str, int], None], ...] = ()
         # Is told the partition and the first offset of each batch that a Produce stores.
         self.on_appended: Callable[[Partition, int], None] | None = None
-        self._turns: Turns | None = None  # `turns`, if anything has used them
+        self._turns: ResponseTurns | None = None  # `turns`, if anything has used them
         self._large_responses = large_responses
 
     @property
     def turns(self) -> Turns:
         """The turns in which to build a response that grows with the node's state."""
         if self._turns is None:
-            self._turns = Turns(self._large_responses)
+            self._turns = ResponseTurns(self._large_responses)
         return self._turns
 
     @property
     def has_large_response(self) -> bool:
-        """Whether one of `turns` was not enough to build the response."""
-        return self._turns is not None and self._turns.has_paused
+        """Whether `turns` have counted so many entries that the response is large."""
+        return self._turns is not None and self._turns.is_large
 
     def add_partition_check(self, check: Callable[[str, int], None]) -> None:
         """Let `check(topic, index)` refuse partitions, by raising RequestError.

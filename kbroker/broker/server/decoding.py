@@ -1,15 +1,14 @@
 """Decodes requests: at once, or in turns if they are wide.
 
-A request is wide if it has more array elements than one turn can decode.
+A request is wide if it has a long frame and at least WIDE_ELEMENTS array elements.
 """
 
 from __future__ import annotations
 
-from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.broker.partitions.turns import ELEMENT_COST, Turns
 from kbroker.broker.requests.services import CloseConnection
+from kbroker.turns.driver import Turns
 from kbroker.wire import codec
 from kbroker.wire.errors import ProtocolError
 
@@ -20,7 +19,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.requests.api import Api
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Message
 
@@ -31,6 +30,7 @@ if TYPE_CHECKING:
 
 # A frame of this size has at most some 30,000 array elements, so they need not be counted.
 DECODED_AT_ONCE_BYTES_MAX: Final = 128 * 1024
+WIDE_ELEMENTS: Final = 2048
 # At a time, since the objects take many times the memory of their frame.
 WIDE_DECODINGS_MAX: Final = 2
 
@@ -62,13 +62,12 @@ class RequestDecoder:
         try:
             if len(frame) <= DECODED_AT_ONCE_BYTES_MAX:
                 return self._decode_at_once(frame, position)
-            request = Turns().run(self._steps(frame, position))
+            request = _unless_wide(self._steps(frame, position))
         except ProtocolError as error:
             raise self._malformed(error) from error
-        if not isinstance(request, CoroutineType):
+        if request is not None:
             return request
         # Start again on a copy, because the connection reuses its buffer after this turn.
-        request.close()
         ctx.is_wide = True
         self._memory.hold(len(frame))
         return self._decode_wide(memoryview(bytearray(frame)), position)
@@ -76,7 +75,7 @@ class RequestDecoder:
     async def _decode_wide(self, frame: memoryview, position: int) -> Message:
         try:
             async with self._wide_decodings:
-                return await Turns().finish(self._steps(frame, position))
+                return await Turns().run(self._steps(frame, position))
         except ProtocolError as error:
             raise self._malformed(error) from error
         finally:
@@ -84,8 +83,20 @@ class RequestDecoder:
 
     def _steps(self, frame: memoryview, position: int) -> Steps[Message]:
         return codec.decode_in_steps(
-            self._api.request, self._version, frame, position, self._limits, ELEMENT_COST
+            self._api.request, self._version, frame, position, self._limits
         )
 
     def _malformed(self, error: ProtocolError) -> CloseConnection:
         return CloseConnection(f"malformed {self._api.name} v{self._version}: {error}")
+
+
+def _unless_wide(decoding: Steps[Message]) -> Message | None:
+    """Return the request, or give up at WIDE_ELEMENTS. A busy machine must not make it wide."""
+    elements = 0
+    try:
+        while elements < WIDE_ELEMENTS:
+            elements += next(decoding) or 0
+    except StopIteration as end:
+        request: Message = end.value
+        return request
+    return None

@@ -5,8 +5,8 @@ from __future__ import annotations
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from kbroker.broker.partitions.turns import ELEMENT_COST, TURN_COST, Turns
 from kbroker.storage.disk.interface import FileRange
+from kbroker.turns.driver import Turns
 from kbroker.wire import codec
 from kbroker.wire.frame import response_header_suffix
 
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
 # most JOINED_BYTES_MAX in all. That costs less than the system calls and TCP segments of each.
 READ_BYTES_MAX: Final = 32 * 1024
 JOINED_BYTES_MAX: Final = 128 * 1024
-FREEING_COST: Final = TURN_COST // 8192  # of one struct
 SIZE_BYTES: Final = 4
 NO_RESPONSE: Final = b""  # as to a Produce with acks=0
 
@@ -73,8 +72,8 @@ class ResponseEncoder:
                 return self.encode(ctx, response)
             # A wide Produce or Fetch must not queue behind large responses.
             turns = ctx.turns if is_large else Turns()
-            steps = codec.encode_in_steps(response, ctx.api_version, ELEMENT_COST)
-            chunks: list[Any] = await turns.finish(steps)
+            steps = codec.encode_in_steps(response, ctx.api_version)
+            chunks: list[Any] = await turns.run(steps)
             if is_large and on_large is not None:
                 on_large(response, chunks)
             frame = (self.frame if is_large else self._frame_with_records)(ctx, chunks)
@@ -114,4 +113,4 @@ async def _free(messages: list[Any], turns: Turns) -> None:
     """Empty a list that has the last references to its messages."""
     from kbroker.wire.freeing import free_in_steps  # a start does without it
 
-    await turns.finish(free_in_steps(messages, FREEING_COST))
+    await turns.run(free_in_steps(messages))

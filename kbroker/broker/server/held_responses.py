@@ -14,8 +14,6 @@ if TYPE_CHECKING:
     # Sends a connection's held response, and then serves the requests that it has buffered.
     Send = Callable[[], None]
 
-# How long connections are served in a row before other tasks have their turn.
-TURN_S = 0.002
 # How many connections may hold their responses back, within a turn.
 HELD_MAX = 16
 

@@ -1,6 +1,6 @@
 """Bounds the memory of large responses, while they are built and until they are sent.
 
-A response is large if one turn does not build it (`Turns`). Only one of each API goes on at
+A response is large if it has over LARGE_ENTRIES entries. Only one of each API goes on at
 a time, in the order of their arrival, since objects take many times the memory of their bytes and
 all turns share one CPU anyway. As in Kafka, none waits for another client to read.
 """
@@ -13,13 +13,12 @@ import trio
 
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.system.tuning import PROCESS
+from kbroker.turns.driver import Turns
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from kbroker.broker.partitions.turns import Turns
 
-SENT_A_TURN_BYTES: Final = 1 << 20
 PIECE_BYTES: Final = 64 * 1024
 # Apache Kafka's default heap. It has no such limit, and runs out of memory before this one.
 UNSENT_BYTES_MAX: Final = 1 << 30
@@ -85,12 +84,10 @@ class UnsentResponses:
         self.size_bytes += size
         try:
             with scope:
-                left = left_at_turn = size
+                left, turns = size, Turns(ordinary=0)
                 for chunk in chunks:
                     for start in range(0, len(chunk), PIECE_BYTES):
-                        if left_at_turn - left >= SENT_A_TURN_BYTES:
-                            left_at_turn = left
-                            await trio.lowlevel.checkpoint()
+                        await turns.step()
                         piece = memoryview(chunk)[start : start + PIECE_BYTES]
                         left -= len(piece)
                         await send(piece, left > 0)

@@ -69,7 +69,7 @@ class CachingRoute:
         handler reads the topics only after its first pause.
         """
         encoder = self._route.encoder
-        if not ctx.turns.is_over:  # it waits for something else, such as the creation of a topic
+        if not ctx.has_large_response:  # it waits for something else, such as a topic's creation
             return await encoder.encode_later(ctx, handling)
         try:
             await self.large_responses.next_turn(ctx.turns)

@@ -20,8 +20,9 @@ import trio
 from kbroker.broker.requests.delayed import DelayedCoroutine
 from kbroker.common.alarm import Alarm
 from kbroker.common.containment import contained
+from kbroker.turns.driver import TURN_S
 
-from .held_responses import HELD_MAX, TURN_S, send_all
+from .held_responses import HELD_MAX, send_all
 from .workers import Worker, Workers
 
 if TYPE_CHECKING:

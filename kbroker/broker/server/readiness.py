@@ -17,8 +17,9 @@ from typing import TYPE_CHECKING, Protocol
 import trio
 
 from kbroker.system.sockets import open_poller
+from kbroker.turns.driver import TURN_S
 
-from .held_responses import HELD_MAX, TURN_S, send_all
+from .held_responses import HELD_MAX, send_all
 
 if TYPE_CHECKING:
     from kbroker.common.network.transport import Transport

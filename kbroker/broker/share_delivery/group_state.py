@@ -19,8 +19,7 @@ from kbroker.broker.coordinators.runtime.result import Result
 from kbroker.broker.coordinators.share.apis import DELETE, INITIALIZE
 from kbroker.broker.errors import refusal
 from kbroker.broker.log_once import LogOnce
-from kbroker.broker.partitions.turns import Turns
-from kbroker.common.steps import ENTRY_COST
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import delete_share_group_state as delete
 from kbroker.wire.messages import initialize_share_group_state as initialize
@@ -101,14 +100,14 @@ class GroupState:
         turns = Turns()
         parts = {}
         for place, offset in plan.start_offsets.items():
-            await turns.spend(ENTRY_COST)
+            await turns.step()
             parts[place] = initialize.PartitionData(
                 partition=place[1], state_epoch=plan.state_epoch, start_offset=offset
             )
         results = await self._persister.send(INITIALIZE, group_id, parts)
         failed = {}
         for place, each in results.items():
-            await turns.spend(ENTRY_COST)
+            await turns.step()
             if each.error_code:
                 failed[place] = client_error(each.error_code)
         return failed

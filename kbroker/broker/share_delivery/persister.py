@@ -11,9 +11,8 @@ from kbroker.broker.coordinators.runtime.peers import until_replaced
 from kbroker.broker.coordinators.share.apis import DELETE, INITIALIZE, parts_of
 from kbroker.broker.coordinators.share.records import ShareKey
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import Turns
-from kbroker.common.steps import ENTRY_COST
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
@@ -63,7 +62,7 @@ class Persister:
             by_broker: dict[int, Parts] = {}
             turns = Turns()
             for place, part in parts.items():
-                await turns.spend(ENTRY_COST)
+                await turns.step()
                 broker_id = self._local.broker_for(ShareKey(group_id, *place))
                 by_broker.setdefault(broker_id, {})[place] = part
             if len(by_broker) == 1:

@@ -5,7 +5,7 @@ from itertools import chain, product
 
 from kbroker.common.security.acl import Acl, is_selected
 from kbroker.controller.state.acl_selection import select
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 

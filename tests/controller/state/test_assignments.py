@@ -10,7 +10,7 @@ from kbroker.controller.state.configs import decide_incremental_alter_configs
 from kbroker.controller.state.delete_topics import decide_delete_topics
 from kbroker.controller.state.elect_leaders import decide_elect_leaders
 from kbroker.controller.state.reassignments import decide_alter_partition_reassignments
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

@@ -10,7 +10,7 @@ from kbroker.controller.state import automatic_elections
 from kbroker.controller.state.automatic_elections import NEXT_TURN_MS, AutomaticElections
 from kbroker.controller.state.delete_topics import decide_delete_topics
 from kbroker.controller.state.directories import decide_assign_replicas_to_dirs
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequest,
     AssignReplicasToDirsRequestDirectoryData,

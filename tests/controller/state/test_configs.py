@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.controller.state.configs import decide_incremental_alter_configs
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.codes import ConfigOperation
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.incremental_alter_configs import (

@@ -12,7 +12,7 @@ from kbroker.compat.kit import request_for
 from kbroker.controller.state.create_partitions import decide_create_partitions
 from kbroker.controller.state.create_topics import decide_create_topics
 from kbroker.controller.state.reassignments import decide_alter_partition_reassignments
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,

@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.state.create_topics import decide_create_topics
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.controller.parts import SETTINGS, Cluster, directory_of, topic

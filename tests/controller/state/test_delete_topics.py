@@ -7,7 +7,7 @@ import random
 import pytest
 
 from kbroker.controller.state.delete_topics import decide_delete_topics
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState

@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.controller.image.parts import NO_LEADER
 from kbroker.controller.state.elect_leaders import decide_elect_leaders
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from tests.controller.parts import Cluster, change, topic

@@ -27,7 +27,7 @@ from kbroker.controller.state.configs import decide_incremental_alter_configs
 from kbroker.controller.state.create_partitions import decide_create_partitions
 from kbroker.controller.state.create_topics import decide_create_topics
 from kbroker.controller.state.delete_topics import decide_delete_topics
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import RequestError
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest
 from kbroker.wire.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic

@@ -11,7 +11,7 @@ from kbroker.controller.state.reassignments import (
     decide_alter_partition_reassignments,
     decide_list_partition_reassignments,
 )
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from inspect import iscoroutinefunction
 from pkgutil import iter_modules
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from kbroker.broker import handlers
-from kbroker.broker.apis import APIS
+from kbroker.broker.apis import APIS, HOT_APIS
 from kbroker.broker.controller_apis import CONTROLLER_APIS, controller_apis_of
 from kbroker.broker.requests.forward import forward
 from kbroker.common.releases.release import RELEASES
@@ -162,3 +163,9 @@ def test_a_fetch_refused_as_a_whole_has_no_aborted_transactions() -> None:
     answer = refusal(request, 12, CODE, None)
     assert isinstance(answer, FetchResponse)
     assert answer.responses[0].partitions[0].aborted_transactions == []
+
+
+def test_only_the_handlers_of_hot_apis_return_either_a_response_or_a_wait():
+    plain = [api for api in APIS if not iscoroutinefunction(api.handle)]
+    either = [api for api in plain if api.handle.__annotations__["return"] != api.response.__name__]
+    assert {api.key for api in either} == set(HOT_APIS)

@@ -9,7 +9,6 @@ import pytest
 import trio
 
 from kbroker.broker.node.broker import LOADED_AT_START_BYTES
-from kbroker.broker.partitions.turns import TIMED_TURN_S
 from kbroker.client.admin.group_offsets import commit_offsets, delete_group
 from kbroker.client.admin.groups import GroupListing, committed_offsets, describe_group
 from kbroker.client.admin.groups import list_groups as list_listings
@@ -17,6 +16,7 @@ from kbroker.client.cluster import Cluster, connect
 from kbroker.compat.kit import request_for
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.turns.driver import TURN_S
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
@@ -45,7 +45,7 @@ SMALL_GROUPS = [f"small-{number}" for number in range(12)]
 
 @pytest.fixture
 def ticking() -> TickingClock:
-    return TickingClock(TIMED_TURN_S)
+    return TickingClock(TURN_S)
 
 
 async def commit(

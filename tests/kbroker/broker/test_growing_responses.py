@@ -12,16 +12,17 @@ import pytest
 from kbroker.broker.apis import APIS
 from kbroker.broker.coordinators.transaction.state import State, Transaction
 from kbroker.broker.handlers import metadata
-from kbroker.broker.partitions import turns
 from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.common.security.acl import AclOperation, AclResource, PatternType, Permission
 from kbroker.common.security.principal import Principal
-from kbroker.common.steps import ENTRIES_A_STEP
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.frames import request_frame
 from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.config.parsers.topic_spec import TopicSpec
+from kbroker.turns import driver
+from kbroker.turns.driver import TURN_S
+from kbroker.turns.steps import LARGE_ENTRIES
 from kbroker.wire import codec
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codes import ResourceType
@@ -40,7 +41,8 @@ from tests.kbroker.broker.coordinators.group.streams.streams_group import join_r
 from tests.kbroker.broker.turn_probe import at_each_turn
 from tests.sim.simulator.broker import Machine
 
-SIZE = 3 * ENTRIES_A_STEP
+SIZE = 3 * LARGE_ENTRIES
+CALL_S = TURN_S / 15_000  # the time that a function call counts for
 SETTINGS = {
     "authorizer.class.name": STANDARD_AUTHORIZER,
     "allow.everyone.if.no.acl.found": "true",
@@ -100,7 +102,9 @@ class World:
         async def respond():
             found.append(await self.respond(request, version, count))
 
-        seen = await at_each_turn(respond(), lambda: calls[0])
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(driver, "current_time", lambda: calls[0] * CALL_S)
+            seen = await at_each_turn(respond(), lambda: calls[0])
         assert not error_codes(found[0])
         return found[0], [after - before for before, after in pairwise(seen)]
 
@@ -315,9 +319,11 @@ async def test_twice_the_state_takes_more_turns_but_no_longer_ones(grow, monkeyp
         response, after = await world.ask(request, version)
         assert len(after) > len(before) > 3
         assert max(after) < 1.25 * max(before)
+        assert max(after) * CALL_S < 2 * TURN_S
 
-        monkeypatch.setattr(turns, "TURN_COST", sys.maxsize)
-        monkeypatch.setattr(metadata, "ENTRIES_A_STEP", sys.maxsize)
+        monkeypatch.setattr(driver, "TURN_S", sys.maxsize)
+        monkeypatch.setattr("kbroker.broker.requests.response_turns.LARGE_ENTRIES", sys.maxsize)
+        monkeypatch.setattr(metadata, "LARGE_ENTRIES", sys.maxsize)
         at_once, calls = await world.ask(request, version)
         assert max(calls) > 2 * max(after)
         assert response == at_once
@@ -333,7 +339,9 @@ async def during(world, request, turn, change):
     async def ask():
         found.append(await world.respond(request))
 
-    await at_each_turn(ask(), lambda: next(passed) == turn and change())
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(driver, "TURN_S", 0)
+        await at_each_turn(ask(), lambda: next(passed) == turn and change())
     assert next(passed) > turn + 1
     return found[0]
 

@@ -14,7 +14,7 @@ from kbroker.common.releases.release import RELEASES
 from kbroker.controller.image.delta import ImageDelta
 from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.storage.record.compression import Codec, compress
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.get_telemetry_subscriptions import (

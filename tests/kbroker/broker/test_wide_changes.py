@@ -11,12 +11,10 @@ import trio
 
 from kbroker.broker.access_rules import call
 from kbroker.broker.apis import APIS
-from kbroker.broker.handlers import txn_offset_commit, write_txn_markers
-from kbroker.broker.node import publisher
-from kbroker.broker.partitions import turns
-from kbroker.common import steps
+from kbroker.broker.handlers import txn_offset_commit
 from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
-from kbroker.controller import active
+from kbroker.turns import steps
+from kbroker.turns.driver import Turns
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.response_errors import error_codes
@@ -105,13 +103,11 @@ async def test_work_is_linear_in_the_entries_and_split_into_turns(
     scenario, monkeypatch, autojump_clock
 ):
     for module, name, value in (
-        (turns, "TURN_COST", 2 * steps.CHANGE_COST),
-        (active, "STEP_COST_MAX", 2 * steps.CHANGE_COST),
-        (steps, "STEP_COST_MAX", 2 * steps.CHANGE_COST),
-        (publisher, "RECONFIGURED_A_TURN", 8),
-        (call, "ENTRIES_A_STEP", 1),
-        (txn_offset_commit, "ENTRIES_A_STEP", 1),
-        (write_txn_markers, "MARKERS_A_TURN", 8),
+        (Turns, "is_over", lambda _: True),
+        (steps, "ORDINARY_ENTRIES", 16),
+        (steps, "ENTRIES_A_STEP", 16),
+        (call, "LARGE_ENTRIES", 1),
+        (txn_offset_commit, "LARGE_ENTRIES", 1),
     ):
         monkeypatch.setattr(module, name, value)
     async with Machine().broker(settings=SETTINGS) as client:

@@ -18,3 +18,12 @@ async def at_each_turn(coroutine, look):
     finally:
         trio.lowlevel.remove_instrument(probe)
     return [*seen, look()]
+
+
+def without_waiting(coroutine):
+    """Return the result of a coroutine that must neither pause nor wait."""
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return end.value
+    raise AssertionError("the coroutine waits")

@@ -35,6 +35,7 @@ from kbroker.client.cluster import connect
 from kbroker.config import BrokerConfig
 from kbroker.controller.features import levels_of
 from kbroker.storage.errors import DiskError
+from kbroker.turns.driver import Turns
 
 from .disk import PowerLoss, SimDisk
 from .hosts import Wires
@@ -68,6 +69,7 @@ BEGAN_MS = 1_700_000_000_000  # the wall clock time at which the simulation star
 SYNC_S = (0.0002, 0.004)
 CALL_S = (0.000002, 0.00002)
 LIMIT_S = 3600.0
+PAUSING_SHARES = (0, 0.1, 0.5, 1)  # of the steps that end their turn; a seed draws one
 NODE_WAIT_S = 120.0  # for a start or an end; a broker gives up its registration after 60 s
 NOTICE_S = (
     0.5  # in which a process may still react to the error of a full disk that has space again
@@ -464,7 +466,7 @@ def simulate(
     with each node before it is started.
     """
     world = World(seed, trace)
-    with without_threads(_run_sync), _small_indexes():
+    with without_threads(_run_sync), _small_indexes(), _random_turns(world):
         of_node = settings if callable(settings) else lambda node_id: settings or {}
         cluster = SimCluster(world, nodes, of_node)
         for node in cluster.nodes:
@@ -485,6 +487,18 @@ def simulate(
     assert process.outcome is not None
     process.outcome.unwrap()
     return world
+
+
+@contextmanager
+def _random_turns(world: World) -> Iterator[None]:
+    """End turns at random, even in work of ordinary size, which is all that a simulation has."""
+    rng, is_over = world.rng("turns"), Turns.is_over
+    share = rng.choice(PAUSING_SHARES)
+    Turns.is_over = lambda turns: is_over(turns) or rng.random() < share
+    try:
+        yield
+    finally:
+        Turns.is_over = is_over
 
 
 @contextmanager

@@ -7,8 +7,9 @@ import pytest
 from kbroker.storage.producer import state
 from kbroker.storage.producer.append_checks import ProducerAppendInfo
 from kbroker.storage.producer.snapshot import ENTRY, SnapshotEntry
-from kbroker.storage.producer.state import CHECKED_A_STEP, ProducerState
+from kbroker.storage.producer.state import ProducerState
 from kbroker.storage.producer.state_entry import ProducerStateEntry
+from kbroker.turns.steps import ENTRIES_A_STEP
 from tests.sim.simulator.disk import SimDisk
 
 EXPIRATION_MS = 1000
@@ -136,16 +137,16 @@ def test_adopted_producers_are_in_snapshots_as_they_are_now():
 
 
 def test_expiry_checks_a_few_producers_in_each_step():
-    state = new_state(*[100] * (2 * CHECKED_A_STEP + 1))
+    state = new_state(*[100] * (2 * ENTRIES_A_STEP + 1))
     assert list(state.expiry(1099)) == []
-    assert list(state.expiry(1100)) == [CHECKED_A_STEP, CHECKED_A_STEP, 1]
+    assert list(state.expiry(1100)) == [ENTRIES_A_STEP, ENTRIES_A_STEP, 1]
     assert list(state.expiry(9999)) == []
 
 
 @pytest.fixture
 def expiring():
     """A state, and its expiry at 1100 after a step. Producers 0, 1 and 2 are still unchecked."""
-    state = new_state(100, 100, 100, *[600] * CHECKED_A_STEP)
+    state = new_state(100, 100, 100, *[600] * ENTRIES_A_STEP)
     steps = state.expiry(1100)
     assert next(steps) == 0
     return state, steps
@@ -163,7 +164,7 @@ def test_after_an_expiry_no_producer_is_checked_until_the_oldest_that_is_left_is
     state, steps = expiring
     assert sum(steps) == 3
     assert list(state.expiry(1599)) == []
-    assert sum(state.expiry(1600)) == CHECKED_A_STEP
+    assert sum(state.expiry(1600)) == ENTRIES_A_STEP
 
 
 @pytest.mark.parametrize("timestamps", [(100, 500, 600), (100, 600, 500)])

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, TypeAlias, TypeVar
 
 from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import Turns
 from kbroker.common.java_order import hash_map_order, string_hash, topic_partition_hash
-from kbroker.common.steps import CHANGE_COST, ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
+from kbroker.turns.driver import Turns
+from kbroker.turns.steps import ENTRIES_A_STEP, LARGE_ENTRIES, converted
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_groups import DescribedGroup
 from kbroker.wire.messages.list_groups import ListedGroup, ListGroupsResponse
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
     from kbroker.broker.partitions.commit_queue import CommitFuture
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.delete_groups import DeletableGroupResult
 
     from .types import GroupType, RulesT
@@ -34,8 +34,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 Describe: TypeAlias = "Callable[[GroupShard, str, int], T]"  # with group id and committed end
-
-MEMBER_COST: Final = 4 * ENTRY_COST  # of describing a member, or a group without its members
 
 
 class GroupAdministration(Coordinator[GroupShard]):
@@ -89,15 +87,15 @@ class GroupAdministration(Coordinator[GroupShard]):
     ) -> list[T]:
         """Describe groups partition by partition, which is the order of Kafka's response."""
         turns = turns or Turns()
-        by_partition, failed = await turns.finish(self._by_partition(group_ids))
+        by_partition, failed = await turns.run(self._by_partition(group_ids))
         described = []
         for index, ids in by_partition:
             try:
-                read = await turns.finish(self._describe_in(index, ids, describe, entry_class))
+                read = await turns.run(self._describe_in(index, ids, describe, entry_class))
             except Exception as failure:
                 read = refusal(failure, f"DescribeGroups in {CONSUMER_OFFSETS}-{index}").code
             if isinstance(read, ErrorCode):
-                read = await turns.finish(_failed(ids, read, entry_class))
+                read = await turns.run(_failed(ids, read, entry_class))
             described += read
         described += [entry_class(group_id=id_, error_code=code) for id_, code in failed.items()]
         return described
@@ -112,7 +110,7 @@ class GroupAdministration(Coordinator[GroupShard]):
         described: list[Any] = []
         for group_id in ids:
             described.append(_describe(partition, group_id, describe, entry_class))
-            yield (1 + len(described[-1].members)) * MEMBER_COST
+            yield 1 + len(described[-1].members)
             if not partition.is_coordinated:
                 return ErrorCode.NOT_COORDINATOR
         return described
@@ -134,7 +132,7 @@ class GroupAdministration(Coordinator[GroupShard]):
     ) -> ListGroupsResponse:
         groups: list[ListedGroup] = []
         for partition in self._runtime.loaded_partitions():
-            listed = await turns.finish(_list_in(partition, states, types))
+            listed = await turns.run(_list_in(partition, states, types))
             if partition.is_coordinated:  # otherwise another broker lists them now
                 groups += listed
         return ListGroupsResponse(groups=groups)
@@ -153,12 +151,10 @@ class GroupAdministration(Coordinator[GroupShard]):
         """Delete each group once. Results are in Kafka's order: by partition, then HashSet."""
         decided: list[_Deletions] = []
         turns = Turns()
-        by_partition, failed = await turns.finish(
-            self._by_partition(list(dict.fromkeys(group_ids)))
-        )
+        by_partition, failed = await turns.run(self._by_partition(list(dict.fromkeys(group_ids))))
         for index, unordered in by_partition:
             ids = hash_map_order(unordered, string_hash)
-            await turns.spend(len(ids) * CHANGE_COST)  # one partition's are one batch
+            await turns.step(len(ids))  # one partition's are one batch
             try:
                 decided.append(self._delete_in(index, ids))
             except Exception as failure:
@@ -210,7 +206,7 @@ class GroupAdministration(Coordinator[GroupShard]):
                 ids.setdefault(self._finder.partition_for(group_id), []).append(group_id)
             except Exception as error:
                 failed[group_id] = refusal(error, f"the partition of group {group_id!r}").code
-            yield ENTRY_COST
+            yield
         order = hash_map_order(ids, partial(topic_partition_hash, CONSUMER_OFFSETS))
         return [(index, ids[index]) for index in order], failed
 
@@ -228,14 +224,14 @@ def _list_in(
 ) -> Steps[list[ListedGroup]]:
     """List a partition's groups, each in the state that is committed when its step runs."""
     shard, replica = partition.shard, partition.replica
-    if shard.group_count > ENTRIES_A_STEP:
-        yield STEP_COST_MAX  # before the ids are copied
+    if shard.group_count > LARGE_ENTRIES:
+        yield shard.group_count  # before the ids are copied
     listed: list[ListedGroup] = []
     ids = shard.group_ids(replica.high_watermark) if partition.is_coordinated else []
     for start in range(0, len(ids), ENTRIES_A_STEP):
         part = ids[start : start + ENTRIES_A_STEP]
         listed += shard.list_groups(states, types, committed_end=replica.high_watermark, ids=part)
-        yield len(part) * ENTRY_COST
+        yield len(part)
         if not partition.is_coordinated:
             break
     return listed

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.broker.coordinators.runtime.replaced import LATEST, Replaced
 from kbroker.broker.coordinators.runtime.result import REST_AT_ONCE_MAX, Result
 from kbroker.common.containment import refusal
-from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX
+from kbroker.turns.steps import ENTRIES_A_STEP, LARGE_ENTRIES
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.offset_commit import (
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.coordinators.runtime.result import Now
     from kbroker.config import BrokerConfig
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
     from kbroker.wire.messages.offset_fetch import OffsetFetchRequestTopics
 
@@ -141,9 +141,9 @@ class CommittedOffsets:
     # --- OffsetFetch
 
     def has_many(self, group_id: str) -> bool:
-        """Return True if a group has more offsets than one step can fetch."""
+        """Return True if a response with all of a group's offsets is large."""
         topics = self._groups.get(group_id, {})
-        return len(topics) > ENTRIES_A_STEP or sum(map(len, topics.values())) > ENTRIES_A_STEP
+        return len(topics) > LARGE_ENTRIES or sum(map(len, topics.values())) > LARGE_ENTRIES
 
     def fetch(
         self,
@@ -180,7 +180,7 @@ class CommittedOffsets:
             for index, entry in zip(indexes, found, strict=True):
                 if (count := count + 1) == ENTRIES_A_STEP:
                     count = 0
-                    yield STEP_COST_MAX
+                    yield ENTRIES_A_STEP
                 value = None if entry is None else entry.value
                 try:
                     if value is not None and self._is_of_another_topic(name, value):
@@ -194,7 +194,7 @@ class CommittedOffsets:
                 response.topics.append(
                     OffsetFetchResponseTopics(name=name, topic_id=topic_id, partitions=partitions)
                 )
-        yield (1 + count) * ENTRY_COST
+        yield 1 + count
         return response
 
     def _is_of_another_topic(self, name: str, committed: CommittedOffset) -> bool:

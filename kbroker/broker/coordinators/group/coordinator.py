@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from kbroker.broker.coordinators.runtime.driver import ResponseFuture
 from kbroker.broker.coordinators.runtime.replaced import LATEST
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
-from kbroker.broker.partitions.turns import Turns
-from kbroker.common.steps import ENTRY_COST, STEP_COST_MAX
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage.record.compression import Codec
+from kbroker.turns.driver import Turns
+from kbroker.turns.steps import LARGE_ENTRIES
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.heartbeat import HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.image.metadata_image import MetadataImage
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.heartbeat import HeartbeatRequest
     from kbroker.wire.messages.join_group import JoinGroupRequest
     from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
@@ -305,7 +305,7 @@ class GroupCoordinator(GroupAdministration):
             return fetch_error(request, api_version, error)
 
         steps = self._fetch_offsets(request, require_stable, failed)
-        answer = (turns or Turns()).run(steps)
+        answer = (turns or Turns()).run_eagerly(steps)
         return _awaited(answer) if type(answer) is CoroutineType else answer  # type: ignore[return-value]
 
     def _fetch_offsets(
@@ -316,11 +316,11 @@ class GroupCoordinator(GroupAdministration):
     ) -> Steps[OffsetFetchResponseGroup | Coroutine[Any, Any, OffsetFetchResponseGroup]]:
         partition = self._partition(request.group_id)
         if isinstance(partition, ErrorCode):
-            yield ENTRY_COST
+            yield
             return failed(partition)
         shard = partition.shard
         if request.topics is None and shard.offsets.has_many(request.group_id):
-            yield STEP_COST_MAX  # before they are copied
+            yield LARGE_ENTRIES + 1  # at least; the response waits here, before they are copied
             if not partition.is_coordinated:
                 return failed(ErrorCode.NOT_COORDINATOR)
         is_latest = require_stable and self.waits_for_all_writes

@@ -7,7 +7,7 @@ from __future__ import annotations
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
-from kbroker.broker.partitions.turns import Turns
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.sync_group import SyncGroupResponse

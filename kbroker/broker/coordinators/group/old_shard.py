@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
     from kbroker.broker.coordinators.runtime.result import Now, Parked
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.describe_groups import DescribedGroup
     from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
     from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.runtime.result import Now, Parked, Writer
     from kbroker.config import BrokerConfig
     from kbroker.controller.image.metadata_image import MetadataImage
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.heartbeat import HeartbeatRequest
     from kbroker.wire.messages.join_group import JoinGroupRequest
     from kbroker.wire.messages.leave_group import (

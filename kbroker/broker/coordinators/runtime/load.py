@@ -15,20 +15,20 @@ from kbroker.storage.errors import CorruptBatch, InvalidRecord
 from kbroker.storage.record import any_format
 from kbroker.storage.record.batch import MAGIC, NO_PRODUCER_ID, columns_in, payload
 from kbroker.storage.record.single_record_batches import lone_records
+from kbroker.turns.steps import ENTRIES_A_STEP
 
 if TYPE_CHECKING:
     import logging
     from collections.abc import Iterator
 
-    from kbroker.broker.partitions.turns import Turns
     from kbroker.storage.disk.interface import FileRange
     from kbroker.storage.record.batch import BatchHeader, KeyValue
+    from kbroker.turns.driver import Turns
 
     from .partition import LeaderReplica
     from .replay import Replay
 
 READ_BYTES_MAX: Final = 256 * 1024
-STEP_RECORDS: Final = 64  # between clock checks
 LARGE_BATCH_BYTES: Final = 16 * 1024  # compressed: it may take milliseconds to decompress
 
 
@@ -72,7 +72,7 @@ class Load:
                 await self._take(await _read(found), turns)
                 continue
             for _ in self._replay.flush():
-                await turns.spend_time()
+                await turns.step()
             if end_offset == replica.log_end_offset:
                 return Loaded(self._start_offset, end_offset, self._records, self._bytes)
 
@@ -80,18 +80,18 @@ class Load:
         """Replay the complete batches in `chunk`."""
         position = 0
         while True:
-            step = lone_records(chunk, position, self._offset, STEP_RECORDS)
+            step = lone_records(chunk, position, self._offset, ENTRIES_A_STEP)
             if step.found:
                 self._replay.take(step.found)
                 self._records += len(step.found)
                 position, self._offset = step.position, step.next_offset
-                await turns.spend_time()
+                await turns.step()
                 continue
             start = position
             for header, batch in any_format.batches(memoryview(chunk)[start:], partial_tail=True):
                 await self._take_batch(header, batch, turns)
                 position, self._offset = position + len(batch), header.next_offset
-                await turns.spend_time()
+                await turns.step()
                 if header.producer_id == NO_PRODUCER_ID:
                     break  # single-record batches are likely to follow
             if position == start:
@@ -111,8 +111,8 @@ class Load:
                 records = _key_values(batch, header)
             for _ in self._replay.take_batch(header, records):
                 self._records += 1
-                if not self._records % STEP_RECORDS:
-                    await turns.spend_time()
+                if not self._records % ENTRIES_A_STEP:
+                    await turns.step()
         except InvalidRecord as error:
             self._log.error(
                 "%s: skipping the batch at offset %d: %s", self._name, header.base_offset, error

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any, Final, Generic
 
 import trio
 
-from kbroker.broker.partitions.turns import Turns
 from kbroker.common.containment import is_fatal
 from kbroker.common.failures import report_failure
 from kbroker.common.text import count_text
 from kbroker.storage.errors import DiskError, OutOfDescriptors, StorageError
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode
 
 from .load import Load
@@ -105,8 +105,7 @@ class Loader(Generic[ShardT]):
         queue: LoadQueue[ShardT],
         serve: Callable[[CoordinatedPartition[ShardT]], None],
     ) -> None:
-        turns = Turns()
-        await turns.spend_time()  # starts the clock, so that the first load counts
+        turns = Turns(ordinary=0)
         while True:
             partition = await queue.next()
             with partition.loading:
@@ -114,7 +113,7 @@ class Loader(Generic[ShardT]):
                     serve(partition)
             if not self.is_loading:
                 self._log_skipped()
-            await turns.spend_time()
+            await turns.step()
 
     async def _load(self, partition: CoordinatedPartition[ShardT], turns: Turns) -> bool:
         """Load a partition and return True if it can be served. Resigning cancels this."""

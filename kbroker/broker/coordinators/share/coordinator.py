@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 import trio
 
@@ -13,11 +13,11 @@ from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.deletion import delete_records
-from kbroker.broker.partitions.turns import Turns
 from kbroker.common.containment import contained
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
 from kbroker.storage.errors import StorageError
 from kbroker.storage.record.compression import Codec
+from kbroker.turns.driver import ORDINARY_LOGS, Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .apis import API_OF_REQUEST, INITIALIZE, parts_of
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
 
     from .apis import Parts, StateApi
 
-DECISIONS_A_TURN: Final = 32
 
 log = logging.getLogger("kbroker.share")
 
@@ -89,9 +88,9 @@ class ShareCoordinator(Coordinator[StateShard]):
         """Decide on each partition, and return the results once they are committed."""
         results: Parts = {}
         waits: list[tuple[tuple[bytes, int], CoordinatedPartition[StateShard], CommitFuture]] = []
-        turns = Turns()
+        turns = Turns(ORDINARY_LOGS)
         for place, part in parts.items():
-            await turns.count(DECISIONS_A_TURN)
+            await turns.step()
             key = ShareKey(group_id, *place)
             partition = self._partition(str(key))
             if isinstance(partition, ErrorCode):

@@ -19,12 +19,12 @@ from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.coordinators.runtime.result import Parked
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import Turns
 from kbroker.common.jobs import run_contained
 from kbroker.common.patterns import Pattern, PatternError
-from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
 from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.storage.record.compression import Codec
+from kbroker.turns.driver import Turns
+from kbroker.turns.steps import LARGE_ENTRIES, converted
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_transactions import TopicData
 from kbroker.wire.messages.describe_transactions import TransactionState as DescribedTransaction
@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.image.metadata_image import MetadataImage
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.list_transactions import ListTransactionsRequest
 
     from .marker_writer import MarkerWriter
@@ -68,7 +68,6 @@ TRANSACTION_VERSION: Final = "transaction.version"  # the feature
 
 PROOF_RECORD: Final = TransactionRemoved("")  # no transactional id is empty
 
-MATCHED_COST: Final = 4 * ENTRY_COST  # of listing an id that is matched against a pattern
 
 log = logging.getLogger("kbroker.transactions")
 
@@ -375,7 +374,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
                 code = refusal(error, f"DescribeTransactions of {transactional_id!r}").code
                 entry = DescribedTransaction(transactional_id=transactional_id, error_code=code)
             described.append(entry)
-            await turns.spend((2 + len(entry.topics)) * ENTRY_COST)
+            await turns.step(1 + len(entry.topics))
         return described
 
     async def list_transactions(
@@ -391,9 +390,8 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             ]
         )
         turns = turns or Turns()
-        cost = MATCHED_COST if request.transactional_id_pattern else ENTRY_COST
         for partition in self._runtime.loaded_partitions():
-            listed = await turns.finish(_list_in(partition, is_wanted, cost))
+            listed = await turns.run(_list_in(partition, is_wanted))
             if partition.is_coordinated:  # otherwise another broker lists them now
                 response.transaction_states += listed
         return response
@@ -433,7 +431,6 @@ def _describe(partition: TransactionPartition, transactional_id: str) -> Describ
 def _list_in(
     partition: CoordinatedPartition[TransactionShard],
     is_wanted: Callable[[str, Transaction], bool],
-    cost: int,
 ) -> Steps[list[ListedTransaction]]:
     """List a partition's transactions in the committed state of one moment."""
 
@@ -447,12 +444,12 @@ def _list_in(
             transaction_state=transaction.state.text,
         )
 
-    if len(partition.shard.transactions) > ENTRIES_A_STEP:
-        yield STEP_COST_MAX  # before they are copied
+    if len(partition.shard.transactions) > LARGE_ENTRIES:
+        yield len(partition.shard.transactions)  # before they are copied
     if not partition.is_coordinated:
         return []
     transactions = dict(partition.shard.all_as_of(partition.replica.high_watermark))
-    return (yield from converted(transactions, listed, cost))
+    return (yield from converted(transactions, listed))
 
 
 def _filter(request: ListTransactionsRequest, now_ms: int) -> Callable[[str, Transaction], bool]:

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.coordinators.runtime.marker import Marker
-from kbroker.broker.partitions.turns import Turns
 from kbroker.common.containment import contain, contained
 from kbroker.controller.image.parts import NO_LEADER
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarker,
@@ -126,9 +126,9 @@ class MarkerSender:
             await trio.sleep(RETRY_S)
             self._is_again = trio.Event()
             again, self._again = self._again, {}
-            turns = Turns()
+            turns = Turns(ordinary=0)
             for ending, partitions in again.items():
-                await turns.spend_time()
+                await turns.step()
                 with self._retried_after_error(ending, partitions):
                     self.send(ending, partitions)
 
@@ -214,9 +214,9 @@ class MarkerSender:
         self._settle(ending)
 
     async def _write_in_turns(self, ending: Ending, partitions: list[TopicPartition]) -> None:
-        turns = Turns()
+        turns = Turns(ordinary=0)
         for key in partitions:
-            await turns.spend_time()
+            await turns.step()
             if not ending.is_current:
                 return  # the next coordinator writes the rest
             self._write(ending, [key])

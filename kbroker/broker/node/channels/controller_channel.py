@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import trio
 
-from kbroker.broker.partitions.turns import ELEMENT_COST, Turns
 from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
 from kbroker.client.errors import ClientError, Disconnected
 from kbroker.common.releases.release import DEFAULT
 from kbroker.common.security.serialization import encode_principal
 from kbroker.controller.decisions import DECISIONS, Decision
 from kbroker.controller.topic_names import CLUSTER_METADATA
+from kbroker.turns.driver import Turns
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -254,7 +254,7 @@ async def _ask(
         return response  # type: ignore[no-any-return]
     latest = connection.version(request.API_KEY)
     version = latest if caller.version is None else min(caller.version, latest)
-    chunks: list[Any] = await Turns().finish(codec.encode_in_steps(request, version, ELEMENT_COST))
+    chunks: list[Any] = await Turns().run(codec.encode_in_steps(request, version))
     enveloped = EnvelopeRequest(
         request_data=frame.request_header(request.API_KEY, version, 0, caller.client_id)
         + b"".join(chunks),
@@ -267,8 +267,8 @@ async def _ask(
         raise RequestError(ErrorCode(answer.error_code))
     view = memoryview(answer.response_data)
     _, position = frame.parse_response_header(request.API_KEY, version, view)
-    steps = codec.decode_in_steps(response_class, version, view, position, NO_LIMITS, ELEMENT_COST)
-    decoded: ResponseT = await Turns().finish(steps)
+    steps = codec.decode_in_steps(response_class, version, view, position, NO_LIMITS)
+    decoded: ResponseT = await Turns().run(steps)
     return decoded
 
 

@@ -11,7 +11,7 @@ from kbroker.storage.log.follower_append import append_assigned
 from kbroker.storage.log.validator import too_large
 from kbroker.storage.record.batch import MAGIC, NO_LEADER_EPOCH
 from kbroker.storage.record.down_conversion import to_old_format
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import RequestError
 
 if TYPE_CHECKING:

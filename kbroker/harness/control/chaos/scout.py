@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.broker.partitions.turns import Turns
 from kbroker.harness.control.acknowledgements import SHARE_APIS, ranges_in
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.rules import READ_REPLICA_VERSION, FaultRule
 from kbroker.harness.control.targets import topic_of
 from kbroker.storage.record.batch import HEADER, MAGIC, MAGIC_AT, BatchHeader
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.fetch import FetchRequest
@@ -185,7 +185,7 @@ async def _committed(group: str, services: Services) -> Offsets | None:
         require_stable=False,
         committed_end=partition.replica.high_watermark,
     )
-    response = await Turns().finish(steps)
+    response = await Turns().run(steps)
     return None if response.error_code else _offsets(response.topics, services)
 
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import trio
 
 from kbroker.client.records.reading import Reader
+from kbroker.turns.driver import TURN_S, Turns
 
 from .rows import PREVIEW, table_row
 
@@ -35,7 +36,6 @@ WINDOW_MAX: Final = 65_536
 WINDOW_GROWTH: Final = 8
 WINDOW_BYTES: Final = 4 << 20
 WINDOW_S: Final = 2.0  # after that, a window is given up: even small records can be slow to decode
-TURN_S: Final = 0.01  # then other tasks run
 
 
 class Range(NamedTuple):
@@ -85,14 +85,11 @@ class Scan:
         """
         where, end = (self.topic, offsets.partition), offsets.end
         reader = Reader(self.cluster, {where: offsets.start}, self.isolation)
-        size, position, turn_end = 0, -1, 0.0
+        size, position, turns = 0, -1, Turns(ordinary=0)
 
         async def is_late() -> bool:
-            nonlocal turn_end
-            if (now := trio.current_time()) >= turn_end:
-                await trio.lowlevel.checkpoint()
-                turn_end = trio.current_time() + TURN_S
-            return now >= deadline
+            await turns.step()
+            return trio.current_time() >= deadline
 
         # If the position has not moved, compaction has removed the last batches.
         while position < reader.positions[where] < end:

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import inspect
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 import pytest
 import trio
@@ -22,11 +21,11 @@ from kbroker.wire.messages.delete_records import (
     DeleteRecordsTopic,
 )
 from tests.kbroker.broker.broker_parts import NOW_MS
+from tests.kbroker.broker.turn_probe import without_waiting
 
 from .data_path import DataPath, batch, partition_state
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
     from pathlib import Path
 
     from kbroker.broker.partitions.partition import Partition
@@ -65,7 +64,7 @@ def request(
 
 def ask(path: DataPath, *wanted: tuple[str, list[tuple[int, int]]]) -> Answers:
     """Send a request, and map each (topic, partition) to (low watermark, error code)."""
-    response = delete_records.handle(request(*wanted), path.context(21, 2))
+    response = without_waiting(delete_records.handle(request(*wanted), path.context(21, 2)))
     assert isinstance(response, DeleteRecordsResponse)
     return answers_of(response)
 
@@ -196,9 +195,7 @@ class Asked:
     """A request whose response is delayed."""
 
     def __init__(self, path: DataPath, *offsets: tuple[int, int]) -> None:
-        response = delete_records.handle(request(("r", list(offsets))), path.context(21, 2))
-        assert inspect.iscoroutine(response)
-        self._response = cast("Coroutine[object, object, DeleteRecordsResponse]", response)
+        self._response = delete_records.handle(request(("r", list(offsets))), path.context(21, 2))
         self.answers: Answers | None = None
 
     async def wait(self) -> None:
@@ -210,9 +207,10 @@ async def test_the_response_waits_until_all_followers_reach_the_new_log_start_of
 ) -> None:
     partition = replicated(path)
     asked = Asked(path, (0, 2))
-    assert partition.log_start_offset == 2
     async with trio.open_nursery() as nursery:
         nursery.start_soon(asked.wait)
+        await trio.testing.wait_all_tasks_blocked()
+        assert partition.log_start_offset == 2
         for follower, start_offset in ((2, 2), (3, 1)):
             follow(partition, follower, start_offset)
             await trio.testing.wait_all_tasks_blocked()
@@ -269,5 +267,6 @@ async def test_delete_records_wakes_a_followers_waiting_fetch(path: DataPath) ->
             heard.append(appended_bytes)
 
     partition.add_listener(Follower(), for_end=True)
-    Asked(path, (0, 2))._response.close()
+    with trio.move_on_after(0):
+        await Asked(path, (0, 2)).wait()
     assert heard == [None]

@@ -16,6 +16,7 @@ from kbroker.wire.messages.describe_configs import (
     DescribeConfigsResponse,
     DescribeConfigsResult,
 )
+from tests.kbroker.broker.turn_probe import without_waiting
 
 from .image_services import ClusterRig
 
@@ -42,7 +43,7 @@ def ask(
         include_synonyms=synonyms,
         include_documentation=documentation,
     )
-    response = describe_configs.handle(request, rig.context(version))
+    response = without_waiting(describe_configs.handle(request, rig.context(version)))
     decoded = codec.decode(DescribeConfigsResponse, version, codec.encode(response, version))
     (result,) = decoded.results
     assert (result.resource_type, result.resource_name) == (resource_type, name)
@@ -81,7 +82,7 @@ def test_synonyms_are_returned_only_on_request() -> None:
     ]
 
 
-def test_documentation_is_returned_only_on_request() -> None:
+async def test_documentation_is_returned_only_on_request(mock_clock) -> None:
     rig = ClusterRig()
     assert by_name(ask(rig, BROKER, "1"))["num.partitions"].documentation is None
     configs = by_name(ask(rig, BROKER, "1", documentation=True))
@@ -151,7 +152,9 @@ def test_an_unknown_resource_type_refuses_the_whole_request() -> None:
     assert raised.value.code == ErrorCode.INVALID_REQUEST
 
 
-def test_broker_configs_are_described_with_their_sources_and_without_passwords() -> None:
+async def test_broker_configs_are_described_with_their_sources_and_without_passwords(
+    mock_clock,
+) -> None:
     rig = ClusterRig({"num.partitions": "3", "ssl.key.password": "secret"})
     rig.set_config(BROKER, "", "message.max.bytes", "77")
     configs = by_name(ask(rig, BROKER, "1"))

@@ -16,6 +16,7 @@ from kbroker.wire.messages.describe_producers import (
     TopicResponse,
 )
 from tests.kbroker.broker.broker_parts import NOW_MS
+from tests.kbroker.broker.turn_probe import without_waiting
 
 from .data_path import DataPath, batch, partition_state
 
@@ -35,7 +36,7 @@ def ask(path: DataPath, *wanted: tuple[str, list[int]]) -> list[TopicResponse]:
     request = DescribeProducersRequest(
         topics=[TopicRequest(name=name, partition_indexes=indexes) for name, indexes in wanted]
     )
-    return describe_producers.handle(request, path.context(61, 0)).topics
+    return without_waiting(describe_producers.handle(request, path.context(61, 0))).topics
 
 
 def append(path: DataPath, *values: bytes, producer: tuple[int, int, int], later_ms: int) -> None:

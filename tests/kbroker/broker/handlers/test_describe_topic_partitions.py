@@ -14,6 +14,7 @@ from kbroker.wire.messages.describe_topic_partitions import (
     TopicRequest,
 )
 from tests.kbroker.broker.cluster_image import topic_id
+from tests.kbroker.broker.turn_probe import without_waiting
 
 from .image_services import ClusterRig
 
@@ -31,7 +32,7 @@ def ask(
         if cursor is None
         else DescribeTopicPartitionsRequestCursor(topic_name=cursor[0], partition_index=cursor[1]),
     )
-    response = describe_topic_partitions.handle(request, rig.context(0))
+    response = without_waiting(describe_topic_partitions.handle(request, rig.context(0)))
     return codec.decode(DescribeTopicPartitionsResponse, 0, codec.encode(response, 0))
 
 

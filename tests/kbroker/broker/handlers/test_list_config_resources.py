@@ -10,6 +10,7 @@ from kbroker.wire.messages.list_config_resources import (
     ListConfigResourcesRequest,
     ListConfigResourcesResponse,
 )
+from tests.kbroker.broker.turn_probe import without_waiting
 
 from .image_services import ClusterRig
 
@@ -40,7 +41,7 @@ def rig() -> ClusterRig:
 
 def ask(rig: ClusterRig, types: list[int], version: int = 1) -> ListConfigResourcesResponse:
     request = ListConfigResourcesRequest(resource_types=types)
-    return list_config_resources.handle(request, rig.context(version))
+    return without_waiting(list_config_resources.handle(request, rig.context(version)))
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,6 @@ from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
-    WriteTxnMarkersResponse,
 )
 
 from .data_path import DataPath
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
 
 
 async def test_write_txn_markers_responds_with_partial_results_before_the_request_timeout(
-    tmp_path: Path, autojump_clock: object
+    tmp_path: Path, autojump_clock: object, nursery
 ) -> None:
     """Otherwise the coordinator would resend all markers, including the committed ones."""
     path = DataPath(tmp_path)
@@ -39,14 +38,16 @@ async def test_write_txn_markers_responds_with_partial_results_before_the_reques
             for producer_id in (7, 8)
         ]
     )
-    response = write_txn_markers.handle(request, path.context(WriteTxnMarkersRequest.API_KEY, 1))
-    assert not isinstance(response, WriteTxnMarkersResponse)
-    plan = begin_flush(later.log)
-    plan.run()
-    finish_flush(later.log, plan)
-    later.flushed(plan.end_offset)
+
+    async def flush():
+        plan = begin_flush(later.log)
+        plan.run()
+        finish_flush(later.log, plan)
+        later.flushed(plan.end_offset)
+
+    nursery.start_soon(flush)
     with trio.fail_after(path.services.config.request_timeout_ms / 1000 - 1):
-        answered = await response
+        answered = await write_txn_markers.handle(request, path.context(request.API_KEY, 1))
     assert {
         (marker.producer_id, topic.name): topic.partitions[0].error_code
         for marker in answered.markers

@@ -11,10 +11,11 @@ import trio
 import trio.testing
 
 from kbroker.broker.log_dirs.maintenance import Maintenance
-from kbroker.broker.node.publisher import PARTITIONS_A_TURN
 from kbroker.config import BrokerConfig
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import read_offsets
+from kbroker.turns import driver
+from kbroker.turns.driver import ORDINARY_LOGS, Turns
 from tests.kbroker.broker.handlers.data_path import batch
 from tests.kbroker.broker.partitions.topic_logs import (
     TopicLogs,
@@ -129,7 +130,8 @@ async def test_offset_checkpoints_are_written_only_when_an_offset_has_changed(
 async def test_building_a_large_checkpoint_yields_to_other_tasks(
     nursery: trio.Nursery, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kbroker.broker.log_dirs.maintenance.CHANGES_A_TURN", 10)
+    monkeypatch.setattr("kbroker.broker.log_dirs.maintenance.ENTRIES_A_STEP", 10)
+    monkeypatch.setattr(Turns, "is_over", lambda _: True)
     rig = TopicLogs()
     await rig.add_topic(100)
     for partition in rig.table:
@@ -150,8 +152,9 @@ async def test_building_a_large_checkpoint_yields_to_other_tasks(
     assert max(steps) <= 20  # tasks take turns in any order
 
 
-async def test_applying_a_large_metadata_delta_yields_to_other_tasks(nursery: trio.Nursery) -> None:
+async def test_applying_a_large_metadata_delta_yields_to_other_tasks(nursery, monkeypatch):
     rig = TopicLogs()
+    monkeypatch.setattr(driver, "current_time", lambda: len(rig.table) * 0.0005)
     sizes = []
 
     async def look() -> None:
@@ -165,7 +168,7 @@ async def test_applying_a_large_metadata_delta_yields_to_other_tasks(nursery: tr
     assert sizes == sorted(sizes)
     # Tasks take turns in any order, so one may have two before the other has its next.
     steps = [after - before for before, after in pairwise([*sizes, 100])]
-    assert max(steps) <= 2 * PARTITIONS_A_TURN
+    assert max(steps) <= 2 * ORDINARY_LOGS
 
 
 async def test_a_metadata_delta_is_applied_completely_even_if_the_task_is_cancelled() -> None:
@@ -283,7 +286,8 @@ async def test_expiring_many_producers_yields_to_other_tasks(
     nursery: trio.Nursery,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("kbroker.broker.log_dirs.maintenance.LOOKED_AT_A_TURN", 2)
+    monkeypatch.setattr("kbroker.storage.producer.state.ENTRIES_A_STEP", 10)
+    monkeypatch.setattr(Turns, "is_over", lambda _: True)
     rig = TopicLogs()
     await rig.add_topic(logs)
     for partition in rig.table:

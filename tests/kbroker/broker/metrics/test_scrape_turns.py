@@ -11,7 +11,7 @@ import trio.testing
 
 from kbroker.broker.metrics import families
 from kbroker.broker.metrics.node import NodeMetrics
-from kbroker.broker.metrics.pages import PAGE_ITEMS, PAGES_A_TURN, pages_of, samples_in
+from kbroker.broker.metrics.pages import PAGE_ITEMS, pages_of, samples_in
 from kbroker.broker.metrics.process import process_bundles
 from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.settings import BrokerSettings
@@ -31,6 +31,7 @@ from kbroker.wire.messages.create_topics import (
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 from tests.kbroker.broker.turn_probe import at_each_turn
 from tests.sim.simulator.broker import DATA, Client, Machine
+from tests.turns import VIRTUAL_TURN_STEPS
 
 
 @asynccontextmanager
@@ -54,8 +55,8 @@ def values(samples, family):
     }
 
 
-async def test_samples_are_packed_in_order_into_pages_and_a_few_pages_make_a_turn():
-    samples = [families.LEADERS.sample(each) for each in range(PAGE_ITEMS * PAGES_A_TURN + 1)]
+async def test_samples_are_packed_in_order_into_pages_and_a_few_pages_make_a_turn(mock_clock):
+    samples = [families.LEADERS.sample(each) for each in range(PAGE_ITEMS * VIRTUAL_TURN_STEPS + 1)]
     read, pages = [], []
 
     async def pack():
@@ -67,9 +68,9 @@ async def test_samples_are_packed_in_order_into_pages_and_a_few_pages_make_a_tur
     assert {len(samples_in(each)) for each in pages[:-1]} == {PAGE_ITEMS // 2}
 
 
-async def test_a_source_that_only_counts_takes_turns_and_fills_no_page():
+async def test_a_source_that_only_counts_takes_turns_and_fills_no_page(mock_clock):
     with trio.testing.assert_checkpoints():
-        assert await pages_of([()] * PAGE_ITEMS * PAGES_A_TURN) == []
+        assert await pages_of([()] * PAGE_ITEMS * VIRTUAL_TURN_STEPS) == []
 
 
 async def test_each_partition_is_a_step_of_each_walk(autojump_clock):
@@ -131,7 +132,7 @@ async def test_a_node_reads_its_samples_for_one_scrape_at_a_time(autojump_clock)
 
     def bundles():
         order.append("begin")
-        yield from [()] * PAGE_ITEMS * PAGES_A_TURN * 3
+        yield from [()] * PAGE_ITEMS * VIRTUAL_TURN_STEPS * 3
         order.append("end")
 
     async with metered() as (metrics, _), trio.open_nursery() as nursery:

@@ -7,10 +7,10 @@ import trio
 
 from kbroker.broker.coordinators.transaction import marker_sender
 from kbroker.broker.handlers import end_txn
-from kbroker.broker.partitions.turns import Turns
 from kbroker.client.admin.cluster_state import ElectionType, elect_leaders
 from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import TRANSACTION_STATE
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import alter_partition_reassignments as moves
 from tests.kbroker.broker.transactional import EXPLICIT, Producer
@@ -155,7 +155,7 @@ def test_end_txn_gets_not_coordinator_if_its_commit_record_was_truncated(monkeyp
 
 def test_a_former_coordinator_leaves_the_remaining_markers_to_its_successor(monkeypatch):
     class SlowTurn(Turns):
-        async def spend_time(self):
+        async def step(self):
             await trio.sleep(1)
 
     monkeypatch.setattr(marker_sender, "AT_ONCE_MAX", 1)

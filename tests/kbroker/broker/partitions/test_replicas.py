@@ -38,7 +38,7 @@ from kbroker.storage.log.truncation import truncate_to
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.any_format import batches, records
 from kbroker.storage.record.builder import NewRecord, build_batch
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest

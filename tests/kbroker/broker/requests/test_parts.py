@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.broker.requests.parts import NAME, TOPIC_ID, completed, each_once
+from kbroker.broker.requests.parts import NAME, TOPIC_ID, each_once, filled
 from kbroker.wire.messages.offset_commit import (
     OffsetCommitResponsePartition,
     OffsetCommitResponseTopic,
@@ -34,10 +34,10 @@ def test_repeated_topics_are_merged_at_their_first_position() -> None:
 def test_missing_results_are_filled_in_order_from_a_second_list(
     answers: list[int | None], others: list[int], all_of_them: list[int]
 ) -> None:
-    assert completed(answers, others) == all_of_them
+    assert filled(answers, others) == all_of_them
 
 
 @pytest.mark.parametrize("others", [[], [1], [1, 2, 3]])
 def test_filling_in_missing_results_fails_if_their_number_is_wrong(others: list[int]) -> None:
     with pytest.raises(AssertionError, match="each place gets an answer"):
-        completed([None, 0, None], others)
+        filled([None, 0, None], others)

@@ -7,7 +7,8 @@ import trio
 
 from kbroker.broker.handlers import metadata
 from kbroker.broker.requests.delayed import DelayedOperation
-from kbroker.common.steps import ENTRIES_A_STEP
+from kbroker.turns import driver
+from kbroker.turns.steps import LARGE_ENTRIES
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
@@ -19,7 +20,7 @@ from tests.kbroker.broker.turn_probe import at_each_turn
 from .harness import framed
 from .metadata_broker import CLIENTS, Broker, three_brokers
 
-PARTITIONS = 2 * ENTRIES_A_STEP
+PARTITIONS = 2 * LARGE_ENTRIES
 
 
 def large_cluster(topics="bc"):
@@ -143,3 +144,15 @@ async def test_metadata_that_many_clients_request_at_once_is_built_once(
     assert [each.topics for each in found] == [found[0].topics] * 5
     assert leaders(found[0]) == {(3, 8)}
     assert len(built) == 1
+
+
+async def test_a_small_response_that_is_filtered_in_turns_is_not_cached_stale(monkeypatch):
+    monkeypatch.setattr(driver, "TURN_S", 0)
+    cluster = three_brokers()
+    for number in range(LARGE_ENTRIES - 100):
+        cluster.add_topic(f"t{number}", 1, replicas=(1,))
+    broker = Broker(cluster, has_authorizer=True)
+    filtering = broker.ask("")
+    cluster.add_topic("new", 1, replicas=(1,))
+    await response_to(filtering)
+    assert "new" in {topic.name for topic in (await response_to(broker.ask(""))).topics}

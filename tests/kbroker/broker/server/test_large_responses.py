@@ -12,9 +12,9 @@ from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.server import large_responses
 from kbroker.broker.server.connection import Connection
 from kbroker.broker.server.dispatch import Dispatcher
-from kbroker.broker.server.large_responses import IDLE_S, SENT_A_TURN_BYTES
-from kbroker.common.steps import ENTRIES_A_STEP, converted
+from kbroker.broker.server.large_responses import IDLE_S
 from kbroker.system.tuning import PROCESS
+from kbroker.turns.steps import LARGE_ENTRIES, converted
 from kbroker.wire import codec
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -28,7 +28,8 @@ from .harness import framed, new_shared
 from .metadata_broker import METADATA, three_brokers
 
 VERSION = 4
-LARGE = 5 * ENTRIES_A_STEP
+LARGE = 5 * LARGE_ENTRIES
+SENT_A_TURN_BYTES = 1 << 20
 NAME = "g" * 400  # so that a large response has 2 MB, and fills the socket
 
 
@@ -56,7 +57,7 @@ class Rig:
 
     def _handle(self, request, ctx):
         count, then = request.states_filter
-        result = ctx.turns.run(self._steps(int(count), then))
+        result = ctx.turns.run_eagerly(self._steps(int(count), then))
         return self._wait_after(result) if then == "wait" else result
 
     def _steps(self, count, then):
@@ -111,18 +112,18 @@ async def rig(nursery, monkeypatch):
 
 
 async def test_a_small_response_is_built_and_encoded_at_once(rig, autojump_clock):
-    assert type(rig.dispatch(ENTRIES_A_STEP - 1)) is bytes
-    large = rig.dispatch(ENTRIES_A_STEP + 1)
+    assert type(rig.dispatch(LARGE_ENTRIES // 2)) is bytes
+    large = rig.dispatch(LARGE_ENTRIES + 1)
     assert isinstance(large, DelayedOperation)
     await large
 
 
 async def test_no_turn_builds_or_frees_more_than_its_share(rig, autojump_clock):
-    seen = await at_each_turn(rig.dispatch(30 * ENTRIES_A_STEP), lambda: rig.alive)
+    seen = await at_each_turn(rig.dispatch(30 * LARGE_ENTRIES), lambda: rig.alive)
     changes = [after - before for before, after in pairwise(seen)]
-    assert (max(seen), seen[-1]) == (30 * ENTRIES_A_STEP, 0)
-    assert max(changes) == ENTRIES_A_STEP
-    assert -min(changes) <= 9 * ENTRIES_A_STEP
+    assert (max(seen), seen[-1]) == (30 * LARGE_ENTRIES, 0)
+    assert max(changes) == LARGE_ENTRIES
+    assert -min(changes) <= 9 * LARGE_ENTRIES
     assert changes.count(0) >= 14  # the turns that encode
 
 
@@ -147,7 +148,7 @@ async def test_a_large_response_postpones_collections_only_in_a_process_of_our_o
     assert any(alive_at_collections) != is_own
 
 
-async def test_no_turn_sends_more_than_its_share_to_a_fast_client(rig):
+async def test_no_turn_sends_more_than_its_share_to_a_fast_client(rig, autojump_clock):
     sent = []
 
     async def send(piece, has_more):

@@ -5,8 +5,9 @@ import trio
 import trio.testing
 
 from kbroker.broker.requests.delayed import DelayedCoroutine, DelayedOperation
-from kbroker.broker.server.held_responses import HELD_MAX, TURN_S
+from kbroker.broker.server.held_responses import HELD_MAX
 from kbroker.broker.server.purgatory import STALE_DEADLINES_MAX, Purgatory
+from kbroker.turns.driver import TURN_S
 
 
 class Parked(DelayedOperation):

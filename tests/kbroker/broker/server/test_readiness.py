@@ -12,11 +12,12 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.broker.server.held_responses import HELD_MAX, TURN_S
+from kbroker.broker.server.held_responses import HELD_MAX
 from kbroker.broker.server.purgatory import Purgatory
 from kbroker.broker.server.readiness import Readiness
 from kbroker.common.network.transport import SocketNetwork
 from kbroker.compat.kit.waiting import TIMEOUT_S
+from kbroker.turns.driver import TURN_S
 from tests.kit.signals import needs_posix
 
 if TYPE_CHECKING:

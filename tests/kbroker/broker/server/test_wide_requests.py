@@ -10,7 +10,6 @@ import trio
 import trio.testing
 
 from kbroker.broker.handlers.produce import refuse
-from kbroker.broker.partitions.turns import ELEMENT_COST, TURN_COST
 from kbroker.broker.requests.api import OPEN, Handler, serve
 from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.requests.services import CloseConnection
@@ -40,7 +39,7 @@ from tests.kbroker.broker.broker_parts import connection, new_services
 from tests.kbroker.broker.cluster_image import ClusterImage
 from tests.kbroker.broker.turn_probe import at_each_turn
 
-A_TURN = TURN_COST // ELEMENT_COST  # array elements
+A_TURN = decoding.WIDE_ELEMENTS  # array elements
 VERSION = 3
 LARGE_BYTES = 1000
 
@@ -126,7 +125,7 @@ async def test_a_wide_request_gets_its_response_although_the_buffer_is_reused(ha
 
 
 @pytest.mark.parametrize("handle", [echo, echo_later, Ready])
-async def test_a_wide_request_is_decoded_and_its_response_encoded_in_turns(handle):
+async def test_a_wide_request_is_decoded_and_its_response_encoded_in_turns(handle, mock_clock):
     handled = []
 
     def noted(request, ctx):
@@ -139,7 +138,7 @@ async def test_a_wide_request_is_decoded_and_its_response_encoded_in_turns(handl
     assert seen.count(1) > 4
 
 
-async def test_no_turn_encodes_more_elements_than_its_share():
+async def test_no_turn_encodes_more_elements_than_its_share(mock_clock):
     encoded = []
 
     class Counted:
@@ -156,7 +155,7 @@ async def test_no_turn_encodes_more_elements_than_its_share():
         return response
 
     seen = await at_each_turn(send(counted, produce(3 * A_TURN)), lambda: len(encoded))
-    assert max(after - before for before, after in pairwise(seen)) == A_TURN
+    assert 0 < max(after - before for before, after in pairwise(seen)) <= A_TURN
 
 
 @pytest.mark.parametrize(("count", "records"), [(1, b"r" * 10**6), (A_TURN - 3, b"r")])

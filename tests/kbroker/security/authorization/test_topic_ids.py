@@ -4,11 +4,10 @@ import pytest
 import trio
 
 from kbroker.broker.access_rules import call
-from kbroker.broker.partitions import turns
-from kbroker.common import steps
 from kbroker.common.security.acl import AclResource
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.producers import TransactionalState
+from kbroker.turns import driver, steps
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -48,9 +47,11 @@ async def test_an_id_without_a_topic_is_unknown_and_the_empty_name_is_denied(
 async def test_an_id_that_becomes_known_between_the_turns_of_its_check_is_denied(
     autojump_clock, monkeypatch
 ):
-    monkeypatch.setattr(call, "ENTRIES_A_STEP", 1)
-    monkeypatch.setattr(steps, "STEP_COST_MAX", steps.ENTRY_COST)
-    monkeypatch.setattr(turns, "TURN_COST", steps.ENTRY_COST)
+    monkeypatch.setattr(call, "LARGE_ENTRIES", 1)
+    monkeypatch.setattr("kbroker.broker.requests.response_turns.LARGE_ENTRIES", 1)
+    monkeypatch.setattr(steps, "ORDINARY_ENTRIES", 1)
+    monkeypatch.setattr(steps, "ENTRIES_A_STEP", 1)
+    monkeypatch.setattr(driver, "TURN_S", 0)
     async with running(machine := Machine()) as (admin, alice):
         await add(admin, acl("ALL", "g", AclResource.GROUP))
         by_id = machine.running._parts.services.image.topics_by_id

@@ -17,7 +17,7 @@ from kbroker.broker.coordinators.group.records import (
 from kbroker.broker.coordinators.runtime.replaced import LATEST
 from kbroker.broker.coordinators.runtime.result import Now, Result
 from kbroker.compat.kit import request_for
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFetchRequestTopics
 from tests.kbroker.broker.coordinators.shards import (

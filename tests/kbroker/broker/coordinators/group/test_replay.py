@@ -21,8 +21,8 @@ from kbroker.broker.coordinators.group.replay import GroupReplay
 from kbroker.broker.coordinators.runtime.replay import UnreadableValue
 from kbroker.storage.record.batch import BatchHeader, ControlType, control_key, key_values, payload
 from kbroker.storage.record.builder import NewRecord, build_batch
-from kbroker.storage.record.incremental_compression import at_once
 from kbroker.storage.record.single_record_batches import lone_records
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import ErrorCode, ProtocolError
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
 from kbroker.wire.records.group_metadata_value import GroupMetadataValue, MemberMetadata

@@ -15,15 +15,16 @@ from trio.testing import wait_all_tasks_blocked
 from kbroker.broker.coordinators.group.classic.join_rules import Client
 from kbroker.broker.coordinators.group.encoding import encode
 from kbroker.broker.coordinators.group.records import CommittedOffset, OffsetStored
-from kbroker.broker.coordinators.runtime.load import LARGE_BATCH_BYTES, STEP_RECORDS
+from kbroker.broker.coordinators.runtime.load import LARGE_BATCH_BYTES
 from kbroker.broker.coordinators.runtime.loader import RETRY_S, SMALL_LOAD_BYTES
-from kbroker.broker.partitions.turns import TIMED_TURN_S
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.storage.record import any_format
 from kbroker.storage.record.batch import BatchHeader, ControlType, control_key
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
+from kbroker.turns.driver import TURN_S
+from kbroker.turns.steps import ENTRIES_A_STEP
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeletableGroupResult
 from kbroker.wire.messages.describe_groups import DescribedGroup
@@ -344,7 +345,7 @@ class Turns(trio.abc.Instrument):
 
 @pytest.fixture
 def ticking() -> TickingClock:
-    return TickingClock(TIMED_TURN_S / 10)
+    return TickingClock(TURN_S / 10)
 
 
 LOGS: dict[str, Callable[[MemoryPartition], None]] = {
@@ -383,10 +384,10 @@ async def test_a_load_yields_to_other_tasks_at_short_intervals(
         others += 1
         await trio.lowlevel.checkpoint()
     trio.lowlevel.remove_instrument(turns)
-    steps = 3_000 // STEP_RECORDS  # each step reads the clock, which takes a tenth of a turn
+    steps = 3_000 // ENTRIES_A_STEP  # each step reads the clock, which takes a tenth of a turn
     assert others >= steps // 12
     assert turns.count >= steps // 12
-    assert turns.longest_s <= TIMED_TURN_S * 1.5
+    assert turns.longest_s <= TURN_S * 1.5
     assert served(rig) == [0]
     nursery.cancel_scope.cancel()
 
@@ -406,7 +407,7 @@ async def test_many_small_loads_together_do_not_block_the_event_loop(
     turns.longest_s = 0  # the elections themselves are one turn of this test
     await rig.coordinator.wait_loaded()
     trio.lowlevel.remove_instrument(turns)
-    assert 0 < turns.longest_s <= TIMED_TURN_S * 1.5
+    assert 0 < turns.longest_s <= TURN_S * 1.5
     assert served(rig) == list(range(50))
     nursery.cancel_scope.cancel()
 

@@ -2,10 +2,9 @@
 
 import pytest
 
-from kbroker.common.steps import ENTRIES_A_STEP, converted, in_order, keep
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import LARGE_ENTRIES, ORDINARY_ENTRIES, at_once, converted, in_order, keep
 
-SIZES = [0, 1, ENTRIES_A_STEP, ENTRIES_A_STEP + 1, 3 * ENTRIES_A_STEP]
+SIZES = [0, 1, ORDINARY_ENTRIES + 1, LARGE_ENTRIES, LARGE_ENTRIES + 1, 3 * LARGE_ENTRIES]
 
 
 @pytest.mark.parametrize("size", SIZES)
@@ -18,10 +17,10 @@ def test_converting_filtering_and_sorting_keep_the_order(size):
 
 
 def test_a_long_collection_is_copied_after_the_first_pause_and_may_change_from_then_on():
-    items = dict.fromkeys(range(2 * ENTRIES_A_STEP))
+    items = dict.fromkeys(range(2 * LARGE_ENTRIES))
     steps = converted(items, str)
     next(steps)
     del items[0]
     next(steps)
     items.clear()
-    assert at_once(steps) == [str(n) for n in range(1, 2 * ENTRIES_A_STEP)]
+    assert at_once(steps) == [str(n) for n in range(1, 2 * LARGE_ENTRIES)]
