@@ -50,10 +50,6 @@ class DecompressedBatchTooLarge(InvalidRecord):
         )
 
 
-class OverBudget(Exception):
-    """A batch's header is valid, but its records are too much work for the current turn."""
-
-
 class InvalidTimestamp(InvalidRecord):
     """INVALID_TIMESTAMP: outside of message.timestamp.before.max.ms / after.max.ms."""
 

@@ -47,7 +47,6 @@ SEAMS = {
     "kbroker/config/parsers/listeners.py": {"socket"},  # this machine's name
     "kbroker/broker/coordinators/runtime/deadlines.py": {"id"},  # its entries have their own order
     "kbroker/broker/node/broker.py": {"random", "os.getpid"},  # the latter for kbroker.pid.file
-    "kbroker/broker/server/collector.py": {"threading"},  # a lock for brokers in several threads
     "kbroker/broker/server/overrides.py": {"socket"},
     "kbroker/common/temporary.py": {
         "os.urandom"

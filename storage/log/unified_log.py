@@ -495,7 +495,7 @@ class Log:
             raise
 
     def with_roll(self, append: Callable[[], T]) -> T:
-        """Call `append`. If it needs a new segment, roll at once and call it again."""
+        """Do as `Partition.with_roll` does, for a log without one, such as the metadata log."""
         try:
             return append()
         except RollDue as due:

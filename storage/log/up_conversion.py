@@ -29,7 +29,7 @@ from kbroker.storage.record.batch import (
 )
 from kbroker.storage.record.builder import append_record, encode_batch
 from kbroker.storage.record.compression import Codec
-from kbroker.storage.record.incremental_compression import RECORD_COST, Compressor, decompressed
+from kbroker.storage.record.incremental_compression import Compressor, decompressed, entries_in
 
 from .validator import LOG_APPEND_TIME, compression_level, stored_codec, too_large
 
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.storage.log_config import LogConfig
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
 
 _LENGTH = struct.Struct(">8xi")
 
@@ -55,7 +55,7 @@ def to_format_2(view: memoryview, config: LogConfig, now_ms: int) -> Steps[memor
         header = _checked_header(message)
         codec = header.codec or codec
         count += 1
-        yield RECORD_COST + len(message)
+        yield entries_in(len(message))
     if not count:
         return None
     first = next(_framed(view))
@@ -165,7 +165,7 @@ class _NewBatch:
             append_record(self._records.pending, self._count, delta, key, value)
             self._count += 1
             yield from self._records.drain()
-        yield RECORD_COST
+        yield
 
     def check(self) -> None:
         """Raise InvalidRecord or InvalidTimestamp if a message has broken a rule."""

@@ -4,20 +4,21 @@ Kafka's UnifiedLog.analyzeAndValidateRecords and LogValidator. Every record of a
 validated, and the header's largest timestamp is set from the records: some clients write the last
 one there. A coordinator's records are read only if a setting needs it.
 
-A Produce validates TURN_BYTES of records at once. A larger batch goes to `validate_in_steps`.
+A batch of ordinary size is validated in one step. A larger one is streamed through a window, which
+goes on from what that step has decompressed.
 """
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import (
+    CompressionError,
     CorruptBatch,
-    DecompressedBatchTooLarge,
     InvalidRecord,
     InvalidTimestamp,
-    OverBudget,
     RecordError,
     RecordTooLarge,
 )
@@ -35,36 +36,29 @@ from kbroker.storage.record.batch import (
     TRANSACTIONAL_MASK,
     BatchHeader,
     TimestampType,
-    join_up_to_oversized,
     oversized,
+    payload_up_to_oversized,
     set_max_timestamp,
     verify_crc,
 )
 from kbroker.storage.record.compression import Codec, codec_of, pieces
 from kbroker.storage.record.crc import crc32c
-from kbroker.storage.record.incremental_compression import at_once, decompression_errors
+from kbroker.storage.record.incremental_compression import batch_error
 from kbroker.storage.record.recompression import recompress, step_bytes
-from kbroker.storage.record.record import RECORD_BYTES_MAX
-from kbroker.storage.record.scanning import (
-    MALFORMED,
-    WHY_NOT_COMPILED,
-    check,
-    invalid_record,
-    scanner,
-)
+from kbroker.storage.record.record import RECORD_BYTES_MAX, up_to_oversized
+from kbroker.storage.record.scanning import MALFORMED, check, invalid_record, scanner
+from kbroker.turns.steps import at_once
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.storage.log_config import LogConfig
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.storage.record.scanner import Checked, Rejected, Rules
-    from kbroker.storage.turn_budget import TurnBudget
+    from kbroker.turns.steps import Steps
 
-# The decompressed bytes that one connection may have validated in one turn of the event loop.
-TURN_BYTES = (1 if WHY_NOT_COMPILED else 4) << 20
-# Handling a piece of a stream takes as long as validating this many bytes, even if it is empty.
-SMALL_PIECE_BYTES = 2048
+# A batch is of ordinary size if it decompresses to fewer bytes, in fewer pieces.
+ORDINARY_BYTES = 1 << 20
+ORDINARY_PIECES = 64
 
 LOG_APPEND_TIME = "LogAppendTime"
 PRODUCER = "producer"
@@ -82,19 +76,20 @@ _NO_KEY = "a compacted topic cannot accept a record without a key"
 class ValidatedBatch:
     """A batch that needs only its base offset and leader epoch set in place.
 
-    `batch` is writable and exactly one batch. It is the caller's own buffer unless its size had to
-    change. `append_time_ms` is the LogAppendTime stamp, or -1.
+    `batch` is writable and exactly one batch. It may be the caller's own buffer. `append_time_ms`
+    is the LogAppendTime stamp, or -1. `work_bytes` is its share of ORDINARY_BYTES, if it was
+    validated in one step.
     """
 
-    __slots__ = ("append_time_ms", "batch", "header", "is_rebuilt", "origin")
+    __slots__ = ("append_time_ms", "batch", "header", "origin", "work_bytes")
 
     def __init__(
-        self, batch: memoryview, header: BatchHeader, origin: Origin, is_rebuilt: bool
+        self, batch: memoryview, header: BatchHeader, origin: Origin, work_bytes: int = 0
     ) -> None:
         self.batch = batch
         self.header = header
         self.origin = origin
-        self.is_rebuilt = is_rebuilt
+        self.work_bytes = work_bytes
         self.append_time_ms = NO_TIMESTAMP
 
     def set_append_time(self, now_ms: int) -> None:
@@ -108,123 +103,68 @@ class ValidatedBatch:
         if self.append_time_ms != NO_TIMESTAMP:
             self.set_append_time(now_ms)
 
-    def copy_buffer(self) -> None:
-        """Move the batch into a buffer of its own."""
-        self.batch = memoryview(bytearray(self.batch))
-
 
 def validate(
-    view: memoryview,
-    config: LogConfig,
-    now_ms: int,
-    origin: Origin = Origin.CLIENT,
-    budget: TurnBudget | None = None,
+    view: memoryview, config: LogConfig, now_ms: int, origin: Origin = Origin.CLIENT
 ) -> ValidatedBatch:
-    """Validate the one batch in `view` for a leader's append.
+    """Validate a batch without a pause. Raises the errors of `validate_in_steps`."""
+    if origin is _CLIENT:
+        return at_once(validate_in_steps(view, config, now_ms))
+    header = _checked_header(view, config, origin)
+    if origin is Origin.VERBATIM:
+        return ValidatedBatch(view, header, origin)
+    if view.readonly:
+        view = memoryview(bytearray(view))
+    is_rebuilt = config.compression_type != PRODUCER and _has_other_codec(header, config)
+    record_bytes_max = config.max_decompressed_message_bytes
+    if is_rebuilt or record_bytes_max < RECORD_BYTES_MAX:
+        limit = config.max_decompressed_batch_bytes
+        content, count = payload_up_to_oversized(view, header, record_bytes_max, limit)
+        if count < header.record_count:
+            raise oversized(count, record_bytes_max)
+        if is_rebuilt:
+            view = at_once(_rebuild(content, header, config, is_sequential=True))
+            header = BatchHeader(view)
+    return _stamped(view, header, config, now_ms, header.max_timestamp, origin)
+
+
+def validate_in_steps(view: memoryview, config: LogConfig, now_ms: int) -> Steps[ValidatedBatch]:
+    """Validate a client's batch. If one step is not enough, the others no longer use `view`.
 
     Raises CorruptBatch, InvalidRecord, InvalidTimestamp, RecordTooLarge or UnsupportedCompression,
     in Kafka's order of checks. The Produce handler makes the checks that do not depend on the log,
-    and passes a `view` of exactly one batch. It also passes a `budget`, and gets OverBudget if the
-    records exceed its rest or cannot be in memory at once.
+    and passes a `view` of exactly one batch.
     """
-    size = len(view)
-    # The next two tests never hold for a Produce. They guard against the broker's own writers.
-    if size < HEADER:
-        raise CorruptBatch(f"{size} bytes are too few for a record batch")
-    header = BatchHeader(view)
-    if header.length + LOG_OVERHEAD != size or header.magic != MAGIC:
-        raise CorruptBatch(f"{size} bytes are not exactly one record batch of magic {MAGIC}")
-    attributes = header.attributes
-    is_client = origin is _CLIENT
-    if is_client and header.base_offset:
-        raise InvalidRecord(f"the base offset of a batch must be 0, not {header.base_offset}")
-    if size > config.max_message_bytes:
-        raise too_large(size, config)
-    if crc32c(view[ATTRIBUTES_AT:]) != header.crc:
-        verify_crc(view)  # raises
-    if not is_client and origin is Origin.VERBATIM:
-        return ValidatedBatch(view, header, origin, False)
-    count = header.record_count
-    if header.last_offset_delta != count - 1 or count <= 0:
-        raise _wrong_count(header)
-    if is_client and (attributes & (CONTROL_MASK | TRANSACTIONAL_MASK) or header.producer_id >= 0):
-        _check_producer(header)
-    if view.readonly:
-        view = memoryview(bytearray(view))
-    return _apply_config(view, header, config, now_ms, origin, budget)
-
-
-def validate_in_steps(
-    view: memoryview, config: LogConfig, now_ms: int, budget: TurnBudget
-) -> Steps[ValidatedBatch]:
-    """Finish validating a client's writable batch for which `validate` has raised OverBudget.
-
-    kbroker.max.decompressed.batch.bytes limits the batch only if it must be in memory at once: here
-    for recompression, or later for the cleaner. Raises the other errors of `validate`.
-    """
-    # Not at the top: most brokers never need it.
-    from kbroker.storage.record.stream_check import Window, check_stream
-
-    header = BatchHeader(view)
-    codec = header.codec
-    is_rebuilt = stored_codec(config, codec) is not codec
-    limit = config.max_decompressed_batch_bytes
-    is_limited = header.is_compressed and (is_rebuilt or config.compacts)
-    found = pieces(codec, view[HEADER:], limit if is_limited else INT64_MAX, block_bytes_max=limit)
-    content = bytearray()
-    window = Window(_copied(found, content) if is_rebuilt else found)
-    record_bytes_max = config.max_decompressed_message_bytes if codec else RECORD_BYTES_MAX
-    rules = _rules(header, config, now_ms)
+    header = _checked_header(view, config, _CLIENT)
+    is_rebuilt = config.compression_type != PRODUCER and _has_other_codec(header, config)
+    rules = base, earliest, latest, needs_key = _rules(header, config, now_ms)
+    work_bytes = header.length
+    content: bytes | bytearray
     try:
-        with decompression_errors(limit):
-            checked = yield from check_stream(window, header.record_count, record_bytes_max, rules)
+        if header.attributes & CODEC_MASK or header.length >= ORDINARY_BYTES or view.readonly:
+            view = memoryview(bytearray(view))
+            content, rest = _start_of_payload(view, header, config, is_rebuilt)
+            work_bytes += len(content)
+        else:
+            content, rest = view[HEADER:].tobytes(), None
+        if rest is None:
+            checked = check(content, header.record_count, base, earliest, latest, needs_key)
+        else:
+            yield
+            found, content = chain([content], rest), bytearray()
+            stream = _copied(found, content) if is_rebuilt else found
+            checked = yield from _check_pieces(stream, header, config, rules)
+    except CompressionError as error:
+        raise batch_error(error, config.max_decompressed_batch_bytes) from error
     except MALFORMED as error:
         raise invalid_record(error) from error
-    finally:
-        weight = _recompression_weight(config) if is_rebuilt else 1
-        budget.expects_large_batch = window.position * weight > TURN_BYTES
     max_timestamp, is_sequential = _check_records(checked, header, config, now_ms, is_rebuilt)
     if is_rebuilt:
+        codec = _CODECS[config.compression_type]
+        work_bytes *= ORDINARY_BYTES // step_bytes(codec, compression_level(config, codec))
         view = yield from _rebuild(content, header, config, is_sequential)
-    return _stamped(view, BatchHeader(view), config, now_ms, max_timestamp, _CLIENT, is_rebuilt)
-
-
-def _apply_config(
-    view: memoryview,
-    header: BatchHeader,
-    config: LogConfig,
-    now_ms: int,
-    origin: Origin,
-    budget: TurnBudget | None,
-) -> ValidatedBatch:
-    """Check the records of a batch with a valid header, and rewrite it as the topic demands."""
-    is_client = origin is _CLIENT
-    is_rebuilt = False
-    if config.compression_type != PRODUCER and not header.is_control:
-        is_rebuilt = _CODECS[config.compression_type] != header.attributes & CODEC_MASK
-    max_timestamp, is_sequential = header.max_timestamp, True
-    if is_client or is_rebuilt or config.max_decompressed_message_bytes < RECORD_BYTES_MAX:
-        if budget is None:
-            content = _payload(view, header, config, config.max_decompressed_batch_bytes)
-        else:
-            weight = _recompression_weight(config) if is_rebuilt else 1
-            content = _charged_payload(view, header, config, budget, weight)
-        if is_client:
-            base, earliest, latest, needs_key = _rules(header, config, now_ms)
-            try:
-                checked = check(content, header.record_count, base, earliest, latest, needs_key)
-            except MALFORMED as error:
-                raise invalid_record(error) from error
-            max_timestamp, is_sequential = _check_records(
-                checked, header, config, now_ms, is_rebuilt
-            )
-        if is_rebuilt:
-            is_renumbered = not is_sequential or header.attributes & TIMESTAMP_TYPE_MASK
-            if is_renumbered and budget is not None:
-                raise OverBudget  # encoding each record again takes far longer than was charged
-            view = at_once(_rebuild(content, header, config, is_sequential))
-            header = BatchHeader(view)
-    return _stamped(view, header, config, now_ms, max_timestamp, origin, is_rebuilt)
+        header = BatchHeader(view)
+    return _stamped(view, header, config, now_ms, max_timestamp, _CLIENT, work_bytes)
 
 
 def _stamped(
@@ -234,17 +174,17 @@ def _stamped(
     now_ms: int,
     max_timestamp: int,
     origin: Origin,
-    is_rebuilt: bool,
+    work_bytes: int = 0,
 ) -> ValidatedBatch:
     """Give a valid batch the topic's timestamp type and its largest timestamp."""
     if config.message_timestamp_type == LOG_APPEND_TIME:
-        validated = ValidatedBatch(view, header, origin, is_rebuilt)
+        validated = ValidatedBatch(view, header, origin, work_bytes)
         validated.set_append_time(now_ms)
         return validated
     if header.attributes & TIMESTAMP_TYPE_MASK or header.max_timestamp != max_timestamp:
         set_max_timestamp(view, TimestampType.CREATE_TIME, max_timestamp)
         header = BatchHeader(view)
-    return ValidatedBatch(view, header, origin, is_rebuilt)
+    return ValidatedBatch(view, header, origin, work_bytes)
 
 
 def stored_codec(config: LogConfig, sent: Codec) -> Codec:
@@ -262,6 +202,38 @@ def compression_level(config: LogConfig, codec: Codec) -> int | None:
 
 
 # The batch.
+
+
+def _checked_header(view: memoryview, config: LogConfig, origin: Origin) -> BatchHeader:
+    size = len(view)
+    # The next two tests never hold for a Produce. They guard against the broker's own writers.
+    if size < HEADER:
+        raise CorruptBatch(f"{size} bytes are too few for a record batch")
+    header = BatchHeader(view)
+    if header.length + LOG_OVERHEAD != size or header.magic != MAGIC:
+        raise CorruptBatch(f"{size} bytes are not exactly one record batch of magic {MAGIC}")
+    attributes = header.attributes
+    is_client = origin is _CLIENT
+    if is_client and header.base_offset:
+        raise InvalidRecord(f"the base offset of a batch must be 0, not {header.base_offset}")
+    if size > config.max_message_bytes:
+        raise too_large(size, config)
+    if crc32c(view[ATTRIBUTES_AT:]) != header.crc:
+        verify_crc(view)  # raises
+    if not is_client and origin is Origin.VERBATIM:
+        return header
+    count = header.record_count
+    if header.last_offset_delta != count - 1 or count <= 0:
+        raise _wrong_count(header)
+    if is_client and (attributes & (CONTROL_MASK | TRANSACTIONAL_MASK) or header.producer_id >= 0):
+        _check_producer(header)
+    return header
+
+
+def _has_other_codec(header: BatchHeader, config: LogConfig) -> bool:
+    """Return True if a topic that names a codec must recompress the batch."""
+    codec = _CODECS[config.compression_type]
+    return codec != header.attributes & CODEC_MASK and not header.is_control
 
 
 def too_large(size: int, config: LogConfig) -> RecordTooLarge:
@@ -293,68 +265,39 @@ def _check_producer(header: BatchHeader) -> None:
 # Records.
 
 
-def _payload(view: memoryview, header: BatchHeader, config: LogConfig, max_bytes: int) -> bytes:
-    """Return the payload of a batch, if it and its records are within their limits."""
-    if codec := codec_of(header.attributes & CODEC_MASK):
-        return _joined(pieces(codec, view[HEADER:], max_bytes), header, config, max_bytes)
-    return view[HEADER:].tobytes()
+def _start_of_payload(
+    view: memoryview, header: BatchHeader, config: LogConfig, is_rebuilt: bool
+) -> tuple[bytes, Iterator[bytes] | None]:
+    """Return a payload of ordinary size and None, or a larger one's start and its further pieces.
 
-
-def _joined(
-    found: Iterator[bytes], header: BatchHeader, config: LogConfig, max_bytes: int
-) -> bytes:
-    """Join a compressed batch's pieces. Raises InvalidRecord, also for an oversized record."""
-    record_bytes_max = config.max_decompressed_message_bytes
-    content, count = join_up_to_oversized(found, header.record_count, record_bytes_max, max_bytes)
-    if count < header.record_count:
-        raise oversized(count, record_bytes_max)
-    return content
-
-
-def _charged_payload(
-    view: memoryview, header: BatchHeader, config: LogConfig, budget: TurnBudget, weight: int
-) -> bytes:
-    """Return the payload, and charge each of its bytes `weight` times. Raises OverBudget."""
-    spent = budget.spent_bytes
-    spent_at_least = spent + header.length * weight
-    if spent_at_least > TURN_BYTES:
-        raise OverBudget
-    if not header.attributes & CODEC_MASK:
-        budget.spent_bytes = spent_at_least
-        return view[HEADER:].tobytes()
-    if budget.expects_large_batch:
-        raise OverBudget
-    max_bytes = min((TURN_BYTES - spent) // weight, config.max_decompressed_batch_bytes)
+    kbroker.max.decompressed.batch.bytes limits the batch only if it must be in memory at once: for
+    recompression, or later for the cleaner. Raises CompressionError and InvalidRecord.
+    """
     codec = codec_of(header.attributes & CODEC_MASK)
-    found = _charge_small_pieces(pieces(codec, view[HEADER:], max_bytes), budget)
-    try:
-        content = _joined(found, header, config, max_bytes)
-    except Exception as error:
-        budget.spent_bytes = TURN_BYTES  # a decompression that fails may have used all of it
-        if isinstance(error, DecompressedBatchTooLarge):
-            budget.expects_large_batch = not spent
-            raise OverBudget from None
-        raise
-    budget.spent_bytes = max(spent_at_least, budget.spent_bytes + len(content) * weight)
-    return content
-
-
-def _charge_small_pieces(found: Iterator[bytes], budget: TurnBudget) -> Iterator[bytes]:
-    """Yield the pieces, and charge for each small one but the last. Raises OverBudget."""
-    follows_small = False
+    limit = config.max_decompressed_batch_bytes
+    is_limited = codec and (is_rebuilt or config.compacts)
+    found = pieces(codec, view[HEADER:], limit if is_limited else INT64_MAX, block_bytes_max=limit)
+    start, size = [], 0
     for piece in found:
-        if follows_small:
-            budget.spent_bytes += SMALL_PIECE_BYTES
-            if budget.spent_bytes > TURN_BYTES:
-                raise OverBudget
-        follows_small = len(piece) < SMALL_PIECE_BYTES
-        yield piece
+        start.append(piece)
+        size += len(piece)
+        if size >= ORDINARY_BYTES or len(start) == ORDINARY_PIECES:
+            return b"".join(start), found
+    if codec and (record_bytes_max := config.max_decompressed_message_bytes) < RECORD_BYTES_MAX:
+        _, count = up_to_oversized(start, header.record_count, record_bytes_max)
+        if count < header.record_count:
+            raise oversized(count, record_bytes_max)
+    return b"".join(start), None
 
 
-def _recompression_weight(config: LogConfig) -> int:
-    """Return how many times a recompressed byte is charged, so that one step uses up a turn."""
-    codec = _CODECS[config.compression_type]
-    return TURN_BYTES // step_bytes(codec, compression_level(config, codec))
+def _check_pieces(
+    found: Iterator[bytes], header: BatchHeader, config: LogConfig, rules: Rules
+) -> Steps[Checked]:
+    # Not at the top: most brokers never need it.
+    from kbroker.storage.record.stream_check import Window, check_stream
+
+    bytes_max = config.max_decompressed_message_bytes if header.is_compressed else RECORD_BYTES_MAX
+    return check_stream(Window(found), header.record_count, bytes_max, rules)
 
 
 def _copied(found: Iterator[bytes], content: bytearray) -> Iterator[bytes]:

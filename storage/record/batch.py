@@ -366,17 +366,8 @@ def payload_up_to_oversized(
     if record_bytes_max >= RECORD_BYTES_MAX or header.codec is Codec.NONE:
         return payload(batch, header, max_bytes), header.record_count
     found = pieces(header.codec, batch[HEADER : header.size_bytes], max_bytes)
-    return join_up_to_oversized(found, header.record_count, record_bytes_max, max_bytes)
-
-
-def join_up_to_oversized(
-    found: Iterator[bytes], record_count: int, record_bytes_max: int, max_bytes: int
-) -> tuple[bytes, int]:
-    """Do as `payload_up_to_oversized` does, with pieces that are limited to `max_bytes`."""
     try:
-        if record_bytes_max >= RECORD_BYTES_MAX:
-            return b"".join(found), record_count
-        return up_to_oversized(found, record_count, record_bytes_max)
+        return up_to_oversized(found, header.record_count, record_bytes_max)
     except StreamTooLarge as error:
         raise DecompressedBatchTooLarge(max_bytes) from error
     except CompressionError as error:

@@ -17,15 +17,16 @@ from kbroker.storage.errors import CorruptBatch, InvalidRecord, UnsupportedCompr
 from . import any_format, legacy_batch
 from .batch import HEADER, LOG_OVERHEAD, MAGIC, NO_TIMESTAMP, TIMESTAMP_TYPE_MASK, records_in
 from .compression import Codec
-from .incremental_compression import RECORD_COST, Compressor, decompressed
+from .incremental_compression import Compressor, decompressed, entries_in
 from .lz4_frame import xxh32
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+    from kbroker.turns.steps import Steps
+
     from .batch import BatchHeader
     from .compression import Buffer
-    from .incremental_compression import Steps
     from .record import Record
 
 _OFFSET_LENGTH = struct.Struct(">qi")
@@ -62,7 +63,7 @@ def to_old_format(
     end_offset = None
     try:
         for header, batch in any_format.batches(stored, check_crc=True, partial_tail=True):
-            yield RECORD_COST + len(batch)
+            yield entries_in(len(batch))
             is_first = not messages
             messages += yield from _convert(header, batch, magic, first_offset, max_bytes)
             end_offset = header.next_offset
@@ -106,7 +107,7 @@ def _convert(
     base_offset = 0
     max_timestamp = NO_TIMESTAMP
     for record in records:
-        yield RECORD_COST
+        yield
         if not codec and record.offset < first_offset:
             continue
         if last is not None and record.offset <= last.offset:

@@ -6,12 +6,12 @@ leaves the others to it. Its tables map the bytes of a size to the distance to t
 
 from __future__ import annotations
 
-from itertools import chain, islice, product, starmap
+from itertools import chain, islice, product
 from typing import TYPE_CHECKING
 
 from . import scanner
 from .record import NULL
-from .varint import VARLONG_BYTES_MAX, read_varint
+from .varint import VARINT_BYTES_MAX, VARLONG_BYTES_MAX, read_varint
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -25,13 +25,9 @@ _NULLABLE_STEPS = [1 if byte == NULL else step for byte, step in enumerate(_STEP
 # The same for a size of two bytes, as the sum of an entry for each.
 _FIRST_STEPS = [*[0] * 0x80, *(step + 1 for step in _STEPS[:0x80])]
 _SECOND_STEPS = [*(byte << 6 for byte in range(0x80)), *[_PAST_END] * 0x80]
-# The bytes of the varints 0, 1, 2, ..., last byte first, are the products of these tuples.
-_COUNTING = (
-    ((0,), (0,), tuple(range(0, 0x80, 2))),
-    ((0,), tuple(range(1, 0x80)), tuple(range(0x80, 0x100, 2))),
-    (tuple(range(1, 0x80)), tuple(range(0x80, 0x100)), tuple(range(0x80, 0x100, 2))),
-)
-_COUNTING_END = 1 << 20
+# The first bytes of 64 consecutive varints, without and with further bytes.
+_ONLY_BYTES, _FIRST_BYTES = tuple(range(0, 0x80, 2)), tuple(range(0x80, 0x100, 2))
+_COUNTING_END = 1 << 20  # the first varint of four bytes
 
 
 def check(
@@ -52,6 +48,20 @@ def check(
     return scanner.check(data, count, base_timestamp, earliest, latest, needs_key, first_index)
 
 
+def skip_records(data: bytes, at: int, stop: int, count: int, length_max: int) -> tuple[int, int]:
+    """Pass over records, exactly as `scanner.skip_records` does."""
+    steps, firsts, seconds = _STEPS, _FIRST_STEPS, _SECOND_STEPS
+    found, last = 0, stop - VARINT_BYTES_MAX
+    while found < count and at <= last:
+        size = steps[data[at]] or firsts[data[at]] + seconds[data[at + 1]]
+        if size > length_max or (end := at + size) > stop:
+            break
+        at = end
+        found += 1
+    at, others = scanner.skip_records(data, at, stop, count - found, length_max)
+    return at, found + others
+
+
 def timestamp_delta_range(
     data: bytes, record_count: int, needs_key: bool, first_index: int = 0
 ) -> tuple[int, int] | None:
@@ -65,12 +75,13 @@ def timestamp_delta_range(
         return None
     steps, nullable, firsts, seconds = _STEPS, _NULLABLE_STEPS, _FIRST_STEPS, _SECOND_STEPS
     keys = steps if needs_key else nullable
-    offset_deltas: Iterator[tuple[int, ...]] = chain.from_iterable(starmap(product, _COUNTING))
+    run, skipped = divmod(first_index, 64)
+    offset_deltas = chain.from_iterable(map(_varints, range(run, _COUNTING_END // 64)))
     zigzags = set()  # the timestamp deltas, not yet decoded
     previous = -1
     end = 0
     try:
-        for third, second, first in islice(offset_deltas, first_index, first_index + record_count):
+        for third, second, first in islice(offset_deltas, skipped, skipped + record_count):
             start = end
             # `at` counts from the record's start, since Python does not allocate small integers.
             if size := steps[data[start]]:
@@ -126,3 +137,9 @@ def timestamp_delta_range(
         return None
     deltas = [zigzag >> 1 ^ -(zigzag & 1) for zigzag in zigzags]
     return min(deltas), max(deltas)
+
+
+def _varints(run: int) -> Iterator[tuple[int, int, int]]:
+    """Return the bytes of the 64 varints from `64 * run` on, last byte first."""
+    second = run if run < 0x80 else run & 0x7F | 0x80
+    return product((run >> 7,), (second,), _FIRST_BYTES if run else _ONLY_BYTES)

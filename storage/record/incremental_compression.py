@@ -1,16 +1,10 @@
-"""Decompresses and compresses in short steps, for work that must not hold its caller for long.
-
-A function that returns `Steps` is a generator. After each step it yields the step's cost, in bytes
-that were handled, so that its caller can pause. Its return value is the result.
-"""
+"""Decompresses and compresses in short steps, for work that must not hold its caller for long."""
 
 from __future__ import annotations
 
 import zlib
-from collections.abc import Generator
-from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from kbroker.storage.errors import (
     CompressionError,
@@ -22,27 +16,21 @@ from kbroker.storage.errors import (
 from .compression import ZSTD_LEVEL_DEFAULT, Codec, compress, pieces
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable
+
+    from kbroker.turns.steps import Steps
 
     from .compression import Buffer
 
-T = TypeVar("T")
-Steps = Generator[int, None, T]
-
-RECORD_COST = 256  # handling one record takes as long as compressing this many bytes
+_ENTRY_BYTES = 256
 _PIECE_BYTES = 64 * 1024  # one lz4 block, or two snappy chunks
 # The bytes before and after the blocks of a stream.
 _FRAMING = {Codec.NONE: (0, 0), Codec.SNAPPY: (16, 0), Codec.LZ4: (7, 4)}
 
 
-def at_once(steps: Steps[T]) -> T:
-    """Run all steps without a pause, and return the result."""
-    try:
-        while True:
-            next(steps)
-    except StopIteration as end:
-        result: T = end.value
-        return result
+def entries_in(size_bytes: int) -> int:
+    """Return how many entries a step over these bytes stands for. One record is one entry."""
+    return 1 + size_bytes // _ENTRY_BYTES
 
 
 def decompressed(
@@ -50,22 +38,20 @@ def decompressed(
 ) -> Steps[bytes]:
     """Decompress a batch's records. Raises InvalidRecord if corrupt or over `max_bytes`."""
     found = []
-    with decompression_errors(max_bytes):
+    try:
         for piece in pieces(codec, data, max_bytes, checks_lz4_header=checks_lz4_header):
             found.append(piece)
-            yield RECORD_COST + len(piece)  # a stream can have any number of empty pieces
+            yield entries_in(len(piece))
+    except CompressionError as error:
+        raise batch_error(error, max_bytes) from error
     return b"".join(found)
 
 
-@contextmanager
-def decompression_errors(max_bytes: int) -> Iterator[None]:
-    """Convert the errors of a stream with the limit `max_bytes` into those of a batch."""
-    try:
-        yield
-    except StreamTooLarge as error:
-        raise DecompressedBatchTooLarge(max_bytes) from error
-    except CompressionError as error:
-        raise InvalidRecord(f"failed to decompress a record batch: {error}") from error
+def batch_error(error: CompressionError, max_bytes: int) -> InvalidRecord:
+    """Convert the error of a stream with the limit `max_bytes` into that of a batch."""
+    if isinstance(error, StreamTooLarge):
+        return DecompressedBatchTooLarge(max_bytes)
+    return InvalidRecord(f"failed to decompress a record batch: {error}")
 
 
 class Compressor:
@@ -108,7 +94,7 @@ class Compressor:
         while self.is_due:
             self._stream += self._compress(self.pending[:_PIECE_BYTES])
             del self.pending[:_PIECE_BYTES]
-            yield _PIECE_BYTES
+            yield entries_in(_PIECE_BYTES)
 
     def finish(self) -> Steps[bytearray]:
         """Compress the rest, and return the whole stream."""

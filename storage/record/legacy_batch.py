@@ -15,6 +15,7 @@ import zlib
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage.errors import CorruptBatch, InvalidRecord, UnsupportedCompression
+from kbroker.turns.steps import at_once
 
 from .batch import (
     CODEC_MASK,
@@ -29,14 +30,15 @@ from .batch import (
     TimestampType,
 )
 from .compression import DECOMPRESSED_BYTES_MAX, Codec
-from .incremental_compression import RECORD_COST, at_once, decompressed
+from .incremental_compression import decompressed
 from .record import RECORD_BYTES_MAX, Record
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from kbroker.turns.steps import Steps
+
     from .compression import Buffer
-    from .incremental_compression import Steps
 
 LENGTH_MIN = 14  # of format 0, without key and value
 SIZE_MIN = LOG_OVERHEAD + LENGTH_MIN
@@ -195,7 +197,7 @@ def _messages_in_steps(
     last_offset = None
     for message in _inner(memoryview(content), header, message_bytes_max, 0):
         last_offset = message.offset
-        yield RECORD_COST
+        yield
     if last_offset is None:
         raise InvalidRecord("a compressed batch contains no message")
     # Old librdkafka wrote 0 there, and the offsets then count from 0.

@@ -9,12 +9,13 @@ from kbroker.storage.errors import InvalidRecord
 from .batch import INT64_MAX, INT64_MIN, NO_LEADER_EPOCH, TRANSACTIONAL_MASK, time_base
 from .builder import BatchBuilder, encode_batch
 from .compression import LZ4_LEVEL_DEFAULT, ZSTD_LEVEL_DEFAULT, Codec, compress
-from .incremental_compression import RECORD_COST, Compressor
+from .incremental_compression import Compressor
 from .varint import VARLONG_BYTES_MAX, read_varint
 
 if TYPE_CHECKING:
+    from kbroker.turns.steps import Steps
+
     from .batch import BatchHeader
-    from .incremental_compression import Steps
 
 
 def step_bytes(codec: Codec, level: int | None) -> int:
@@ -46,7 +47,6 @@ def recompress(
     stream: bytes | bytearray
     if len(content) <= step_bytes(codec, level):
         stream = compress(codec, content, level)
-        yield len(content)
     else:
         compressor = Compressor(codec, level, len(content))
         compressor.pending = _mutable(content)
@@ -87,5 +87,5 @@ def _renumbered(content: bytearray, header: BatchHeader) -> Steps[BatchBuilder]:
             raise InvalidRecord(f"timestamp {timestamp} is out of range")
         builder.append_copied(timestamp, memoryview(content)[key_size_at : start + length])
         del content[: start + length]
-        yield RECORD_COST + length
+        yield
     return builder

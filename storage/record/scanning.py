@@ -16,7 +16,15 @@ from kbroker.storage.errors import InvalidRecord
 if TYPE_CHECKING:
     from types import ModuleType
 
-__all__ = ["COMPILED", "MALFORMED", "WHY_NOT_COMPILED", "check", "invalid_record", "scanner"]
+__all__ = [
+    "COMPILED",
+    "MALFORMED",
+    "WHY_NOT_COMPILED",
+    "check",
+    "invalid_record",
+    "scanner",
+    "skip_records",
+]
 
 COMPILED = f"{__package__}.compiled_scanner"
 # The errors that the scanner raises for malformed records.
@@ -50,6 +58,6 @@ _loaded = _load_compiled()
 WHY_NOT_COMPILED = _loaded if isinstance(_loaded, str) else None
 if TYPE_CHECKING or WHY_NOT_COMPILED:
     from . import scanner
-    from .fallback_check import check
+    from .fallback_check import check, skip_records
 else:
-    scanner, check = _loaded, _loaded.check
+    scanner, check, skip_records = _loaded, _loaded.check, _loaded.skip_records

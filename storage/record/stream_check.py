@@ -10,19 +10,15 @@ from typing import TYPE_CHECKING
 
 from .batch import NO_TIMESTAMP, oversized
 from .builder import append_record
-from .incremental_compression import RECORD_COST
-from .scanning import WHY_NOT_COMPILED, check, scanner
+from .scanning import check, scanner, skip_records
 from .varint import VARINT_BYTES_MAX, VARLONG_BYTES_MAX, read_varint
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .incremental_compression import Steps
-    from .scanner import Checked, Rejected, Rules
+    from kbroker.turns.steps import Steps
 
-# The bytes that can be decompressed or scanned for one unit of a step's cost.
-_DECOMPRESSED_PER_COST = 16
-_SCANNED_PER_COST = 1 if WHY_NOT_COMPILED else 16
+    from .scanner import Checked, Rejected, Rules
 
 
 class Window:
@@ -51,7 +47,7 @@ class Window:
             if piece and available + len(piece) > 0:
                 kept.append(memoryview(piece)[max(-available, 0) :])
             available += len(piece)
-            yield RECORD_COST + len(piece) // _DECOMPRESSED_PER_COST
+            yield
             if available >= self.size_bytes:
                 break
         if available < 0:
@@ -82,9 +78,7 @@ def check_stream(window: Window, count: int, record_bytes_max: int, rules: Rules
         yield from window.fill()
         content, start = window.content, window.at
         stop = min(start + window.size_bytes, len(content))
-        window.at, found = scanner.skip_records(
-            content, start, stop, count - index, record_bytes_max
-        )
+        window.at, found = skip_records(content, start, stop, count - index, record_bytes_max)
         if found:
             records = content[start : window.at]
         else:
@@ -95,7 +89,7 @@ def check_stream(window: Window, count: int, record_bytes_max: int, rules: Rules
         has_invalid_timestamp |= is_out_of_range
         rejected += refused[: scanner.REJECTED_MAX - len(rejected)]
         index += found
-        yield RECORD_COST + len(records) // _SCANNED_PER_COST
+        yield
     yield from window.fill()  # which also reaches a checksum at the end of the stream
     if window.at != len(window.content):
         raise ValueError("there are bytes after the last record")
@@ -121,7 +115,7 @@ def _shortened(window: Window, index: int, record_bytes_max: int) -> Steps[bytes
         start = window.at
         stop = start + window.size_bytes - VARINT_BYTES_MAX
         window.at, fields = scanner.skip_header_fields(window.content, start, stop, fields)
-        yield (min(window.at, stop) - start) // _SCANNED_PER_COST
+        yield
     if fields or window.position != end:
         raise ValueError("the fields of a record do not add up to its length")
     record = bytearray()

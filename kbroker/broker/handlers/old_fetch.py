@@ -4,7 +4,7 @@ Before v10, a topic with compression.type=zstd is refused. Records are converted
 v0-1, and to format 1 for v2-3. Before v3, a batch that exceeds the partition's limit is not sent.
 
 A converted response is built in memory, so it ends with the batch that reaches
-CONVERTED_BYTES_MAX or CONVERSION_COST_MAX. Only `Services.conversions` of them are built at a time.
+CONVERTED_BYTES_MAX or CONVERTED_ENTRIES_MAX. Only `Services.conversions` are built at a time.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.errors import code_of
-from kbroker.broker.partitions.turns import TURN_COST, Turns
 from kbroker.broker.requests.fetch_reader import CONVERTED_BYTES_MAX, UNCONVERTED_FETCH_VERSION
 from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.errors import (
@@ -27,6 +26,7 @@ from kbroker.storage.errors import (
 from kbroker.storage.record.any_format import read_header
 from kbroker.storage.record.batch import HEADER, LOG_OVERHEAD
 from kbroker.storage.record.down_conversion import filler, to_old_format
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.fetch import FetchResponse
 
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
     from kbroker.storage.record.down_conversion import Converted
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.fetch import FetchRequest, PartitionData
 
     Waiting = Coroutine[object, object, FetchResponse]
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 FORMAT_1_VERSION: Final = 2
 WHOLE_FIRST_BATCH_VERSION: Final = 3  # KIP-74
 # Well compressed records take long to convert, although the response stays small.
-CONVERSION_COST_MAX: Final = 256 * TURN_COST
+CONVERTED_ENTRIES_MAX: Final = 128 * 1024  # records, or `entries_in` their bytes
 _WITH_NULL_RECORDS: Final = (ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, ErrorCode.UNSUPPORTED_VERSION)
 
 
@@ -64,18 +64,18 @@ class _Budget:
     """The bytes and the work that are left for one response."""
 
     size_bytes: int
-    cost: int
+    entries: int
 
     def is_spent(self) -> bool:
-        return self.size_bytes <= 0 or self.cost <= 0
+        return self.size_bytes <= 0 or self.entries <= 0
 
     def paying(self, steps: Steps[Converted]) -> Steps[Converted]:
-        """Pass on the steps, and deduct their cost."""
+        """Pass on the steps, and deduct their entries."""
         try:
             while True:
-                cost = next(steps)
-                self.cost -= cost
-                yield cost
+                entries = next(steps)
+                self.entries -= entries or 1
+                yield entries
         except StopIteration as end:
             converted: Converted = end.value
             return converted
@@ -134,7 +134,7 @@ async def _convert(
     magic = 0 if ctx.api_version < FORMAT_1_VERSION else 1
     # Old consumers always list their partitions in the same order, and none may starve.
     ctx.services.rng.shuffle(parts)
-    budget = _Budget(CONVERTED_BYTES_MAX, CONVERSION_COST_MAX)
+    budget = _Budget(CONVERTED_BYTES_MAX, CONVERTED_ENTRIES_MAX)
     async with ctx.services.conversions:
         for part in parts:
             if budget.is_spent():
@@ -169,7 +169,7 @@ async def _messages(part: _Part, magic: int, budget: _Budget) -> bytes:
             limit = log.config.max_decompressed_batch_bytes
             steps = to_old_format(content, magic, offset, limit, budget.is_spent)
             await turns.pause()
-            converted = await turns.finish(budget.paying(steps))
+            converted = await turns.run(budget.paying(steps))
         except StorageError:
             _check_leadership(part)  # a truncation explains any damage
             raise

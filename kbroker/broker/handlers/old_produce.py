@@ -12,13 +12,14 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.broker.partitions.partition import ACKS_NONE
-from kbroker.broker.partitions.turns import Turns
+from kbroker.broker.requests.memory import kept
 from kbroker.broker.requests.produce_checks import FORMAT_2_VERSION, NoBatch, NothingToAppend
 from kbroker.broker.requests.results import abandon, completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.storage.errors import StorageError
 from kbroker.storage.log.up_conversion import to_format_2
-from kbroker.storage.record.incremental_compression import RECORD_COST, at_once
+from kbroker.turns.driver import Turns
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.produce import (
     PartitionProduceData,
@@ -33,18 +34,23 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Iterator
 
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.turns.steps import Steps
     from kbroker.wire.messages.produce import TopicProduceResponse
 
     from .produce import ProduceResult
-
-    _Entry = tuple[str, int, memoryview | None]  # topic, partition, records
 
 # A part ends with the entry that reaches one of these.
 PART_ENTRIES: Final = 64
 PART_BYTES: Final = 1 << 20
 
 refuse = produce.refuse
+
+
+class _Entries(NamedTuple):
+    """The entries of a request that are not converted yet, and the size of all its records."""
+
+    left: Iterator[tuple[str, int, memoryview | None]]  # topic, partition, records
+    size_bytes: int
 
 
 class _Part(NamedTuple):
@@ -65,51 +71,49 @@ def handle(request: ProduceRequest, ctx: RequestContext) -> ProduceResult:
 async def _append_wide(request: ProduceRequest, ctx: RequestContext) -> ProduceResponse | None:
     turns = Turns()
     await turns.pause()
-    entries = await turns.finish(_entries(request, ctx))
+    entries = await turns.run(_entries(request, ctx))
     response: ProduceResponse | None = await completed(_append_entries(request, entries, ctx))
     return response
 
 
 def _append_entries(
-    request: ProduceRequest, entries: Iterator[_Entry], ctx: RequestContext
+    request: ProduceRequest, entries: _Entries, ctx: RequestContext
 ) -> ProduceResult:
-    first = Turns().run(_next_part(request, entries, ctx))
+    first = Turns().run_eagerly(_next_part(request, entries, ctx))
     if isinstance(first, _Part) and not first.is_full:
         return produce.handle(first.request, ctx)
     return _append_in_turns(request, entries, first, ctx)
 
 
-def _entries(request: ProduceRequest, ctx: RequestContext) -> Steps[Iterator[_Entry]]:
+def _entries(request: ProduceRequest, ctx: RequestContext) -> Steps[_Entries]:
     """Return each partition once, with records that stay valid after `handle` returns.
 
     As in Kafka, a partition that is listed twice keeps its first place and its last records.
     `produce` does the same, but in one turn, and it sees only one part.
     """
     topics: dict[str, dict[int, memoryview | None]] = {}
+    size = 0
     for topic in request.topic_data:
-        yield RECORD_COST
+        yield
         partitions = topics.setdefault(topic.name, {})
         for wanted in topic.partition_data:
-            yield RECORD_COST
-            records = wanted.records if isinstance(wanted.records, memoryview) else None
-            # The connection reuses its buffer, but the frame of a wide request is a copy already.
-            if records is not None and not ctx.is_wide:
-                records = memoryview(bytearray(records))
-            partitions[wanted.index] = records
-    return (
+            yield
+            records = wanted.records
+            partitions[wanted.index] = kept(records) if isinstance(records, memoryview) else None
+            size += len(records or b"")
+    left = (
         (name, index, records)
         for name, partitions in topics.items()
         for index, records in partitions.items()
     )
+    return _Entries(left, size)
 
 
-def _next_part(
-    request: ProduceRequest, entries: Iterator[_Entry], ctx: RequestContext
-) -> Steps[_Part]:
+def _next_part(request: ProduceRequest, entries: _Entries, ctx: RequestContext) -> Steps[_Part]:
     part = ProduceRequest(acks=request.acks, timeout_ms=request.timeout_ms)
     topics, size = part.topic_data, 0
-    for count, (name, index, sent) in enumerate(entries, 1):
-        yield RECORD_COST
+    for count, (name, index, sent) in enumerate(entries.left, 1):
+        yield
         records = yield from _converted(name, index, sent, ctx)
         if not topics or topics[-1].name != name:
             topics.append(TopicProduceData(name=name))
@@ -142,7 +146,7 @@ def _converted(
 
 async def _append_in_turns(
     request: ProduceRequest,
-    entries: Iterator[_Entry],
+    entries: _Entries,
     first: _Part | Awaitable[_Part],
     ctx: RequestContext,
 ) -> ProduceResponse | None:
@@ -151,19 +155,20 @@ async def _append_in_turns(
     failure = None
     with ExitStack() as unawaited:
         unawaited.callback(abandon, first)
-        async with ctx.services.conversions:
-            part: _Part = await completed(first)
-            turns = Turns()
-            while True:
-                try:
-                    results.append(result := await produce.append_all(part.request, ctx))
-                    unawaited.callback(abandon, result)
-                except CloseConnection as error:  # with acks=0, the other parts are still appended
-                    failure = failure or error
-                if not part.is_full:
-                    break
-                await turns.pause()
-                part = await turns.finish(_next_part(request, entries, ctx))
+        with ctx.services.request_memory.holding(entries.size_bytes):
+            async with ctx.services.conversions:
+                part: _Part = await completed(first)
+                turns = Turns()
+                while True:
+                    try:
+                        results.append(result := await produce.append_all(part.request, ctx))
+                        unawaited.callback(abandon, result)
+                    except CloseConnection as error:  # with acks=0, the rest is still appended
+                        failure = failure or error
+                    if not part.is_full:
+                        break
+                    await turns.pause()
+                    part = await turns.run(_next_part(request, entries, ctx))
         # The timeout of each part began with its append, so waiting in order does not add them up.
         responses = [await completed(result) for result in results]
     if failure is not None:

@@ -1,11 +1,11 @@
 """Produce (key 0), v3-13: appends one batch to each partition.
 
 1. A transactional producer's partitions are verified (`requests/transactional.py`).
-2. Each batch is checked (`requests/produce_checks.py`), validated and appended to its `Partition`.
-   An error fails only that partition (`requests/produce_errors.py`).
-3. Some batches wait for later turns of the event loop: those beyond the connection's budget of
-   decompressed bytes, and those that need a new segment (`partitions/rolls.py`). They keep their
-   order, because a connection takes no other request meanwhile.
+2. The fast path checks each batch (`requests/produce_checks.py`), validates it and appends it, with
+   no task and no pause. An error fails only that partition (`requests/produce_errors.py`).
+3. The slow path takes over at the first batch that is large, needs a new segment, or comes after
+   ORDINARY_BYTES of others. It validates, rolls if due, and appends, and lets other tasks run in
+   between. Batches keep their order, because a connection takes no other request meanwhile.
 4. The response waits until `acks` is satisfied (`requests/delayed_produce.py`). With acks=0 there
    is none, and an error closes the connection.
 
@@ -17,15 +17,15 @@ TRANSACTION_ABORTABLE - v12 adds partitions to the transaction (KIP-890) - v13 t
 
 from __future__ import annotations
 
-from contextlib import suppress
 from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.broker.partitions.partition import ACKS_NONE
-from kbroker.broker.partitions.turns import Turns
+from kbroker.broker.partitions.rolls import QueuedTurns
 from kbroker.broker.requests.delayed_produce import DelayedProduce
 from kbroker.broker.requests.leaders import current_leader
+from kbroker.broker.requests.memory import kept
 from kbroker.broker.requests.parts import NAME, TOPIC_ID, each_once
 from kbroker.broker.requests.produce_checks import (
     check_again,
@@ -39,15 +39,15 @@ from kbroker.broker.requests.produce_errors import (
     report_refusal,
     set_error,
 )
+from kbroker.broker.requests.produce_validations import advance, finished
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.transactional import (
     TOPIC_IDS_VERSION,
     VerifiedPartitions,
     verify_transaction,
 )
-from kbroker.storage.append_origin import Origin
-from kbroker.storage.errors import OverBudget, RollDue
-from kbroker.storage.log.validator import TURN_BYTES, validate, validate_in_steps
+from kbroker.storage.errors import InvalidRecord, RecordTooLarge, RollDue
+from kbroker.storage.log.validator import ORDINARY_BYTES, validate_in_steps
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.produce import (
     PartitionProduceResponse,
@@ -61,6 +61,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.delayed_produce import PendingAck
+    from kbroker.broker.requests.produce_validations import Validation
     from kbroker.broker.requests.services import RequestContext
     from kbroker.storage.log.validator import ValidatedBatch
     from kbroker.wire.messages.produce import PartitionProduceData, TopicProduceData
@@ -70,7 +71,6 @@ if TYPE_CHECKING:
     )
 
 _PARTITION_DATA = attrgetter("partition_data")
-_CLIENT = Origin.CLIENT  # looking up the member of an enum is slow
 
 
 def handle(request: ProduceRequest, ctx: RequestContext) -> ProduceResult:
@@ -96,18 +96,19 @@ async def append_all(
 ) -> ProduceResponse | DelayedProduce | None:
     """Handle a request without a transaction, and return when only `acks` is left to wait for."""
     produce = _Produce(request, ctx, None)
-    produce.append_or_queue()
-    await produce.append_waiting()
+    produce.fast_path()
+    await produce.slow_path()
     return produce.respond()
 
 
 class _Waiting(NamedTuple):
-    """A batch that waits for a later turn, and its part of the response."""
+    """A batch that is left for the slow path, and its part of the response."""
 
     topic: TopicProduceData
     partition: Partition
-    batch: ValidatedBatch | memoryview  # valid if it waits for a roll, and not for the budget
+    records: memoryview
     result: PartitionProduceResponse
+    validation: Validation | None  # if the fast path has begun it
 
 
 class _Produce:
@@ -135,11 +136,19 @@ class _Produce:
         self._pending_acks: list[PendingAck] = []
 
     def run(self) -> ProduceResult:
-        self.append_or_queue()
+        self.fast_path()
         return self._respond_later() if self._waiting else self.respond()
 
-    def append_or_queue(self) -> None:
-        """Append the batches that fit into this turn, and queue the others."""
+    async def _respond_later(self) -> ProduceResponse | None:
+        size = sum(len(each.records) for each in self._waiting)
+        # The wait for acks holds no memory, because the followers' requests may need it.
+        with self._ctx.services.request_memory.holding(size):
+            await self.slow_path()
+        response: ProduceResponse | None = await completed(self.respond())
+        return response
+
+    def fast_path(self) -> None:
+        """Append the batches that need no pause, and leave the others in `_waiting`."""
         topics = self._request.topic_data
         if len(topics) > 1:
             by_id = self._ctx.api_version >= TOPIC_IDS_VERSION
@@ -151,37 +160,86 @@ class _Produce:
                 entries = list({entry.index: entry for entry in entries}.values())
             results = []
             for entry in entries:
-                results.append(self._validate_and_append(topic, entry))
+                results.append(self._append_or_leave(topic, entry))
             if results:
                 self._response.responses.append(
                     TopicProduceResponse(topic.name, topic.topic_id, results)
                 )
 
-    def _validate_and_append(
+    def _append_or_leave(
         self, topic: TopicProduceData, entry: PartitionProduceData
     ) -> PartitionProduceResponse:
-        """Append one partition's batch, or queue it for a later turn."""
+        """Append one partition's batch, or leave it for the slow path."""
+        ctx, connection = self._ctx, self._ctx.connection
         result = PartitionProduceResponse(entry.index)
-        partition = None
+        partition = validation = None
         try:
-            partition = find_partition(topic, entry.index, self._ctx)
-            records = check_append(
-                entry.records, partition, self._request, self._ctx, self._verified
-            )
-            budget = self._ctx.connection.budget
-            # A batch that waits is copied: the connection reuses its buffer when `handle` returns.
-            try:
-                batch = validate(records, partition.log.config, self._now_ms, _CLIENT, budget)
-                self._append(partition, batch, result)
-            except OverBudget:
-                records = memoryview(bytearray(records))
-                self._waiting.append(_Waiting(topic, partition, records, result))
-            except RollDue:
-                batch.copy_buffer()
-                self._waiting.append(_Waiting(topic, partition, batch, result))
+            partition = find_partition(topic, entry.index, ctx)
+            records = check_append(entry.records, partition, self._request, ctx, self._verified)
+            if not self._waiting and connection.validated_bytes < ORDINARY_BYTES:
+                validation = validate_in_steps(records, partition.log.config, self._now_ms)
+                if batch := advance(validation):
+                    connection.validated_bytes += batch.work_bytes
+                    try:
+                        self._append(partition, batch, result)
+                        return result
+                    except RollDue:
+                        batch.batch = kept(batch.batch)
+                        validation = finished(batch)
+            self._waiting.append(_Waiting(topic, partition, kept(records), result, validation))
         except Exception as error:
+            if isinstance(error, InvalidRecord | RecordTooLarge):
+                connection.validated_bytes += ORDINARY_BYTES  # it may have decompressed so many
             self._fail_partition(topic, partition, result, error)
         return result
+
+    async def slow_path(self) -> None:
+        """Validate each waiting batch, roll if that is due, and append it."""
+        waiting, self._waiting = self._waiting, []
+        rolls = self._ctx.services.partitions.rolls
+        turns = QueuedTurns(rolls)
+        unsaved = [each.partition for each in waiting]
+        rolled: list[Partition] = []
+        try:
+            for each in waiting:
+                try:
+                    batch = await self._validate(each, turns)
+                    append = partial(self._append_after_wait, each, batch)
+                    try:
+                        append()
+                    except RollDue:
+                        # Partitions often roll together, so save all their epochs in parallel.
+                        if unsaved:
+                            await rolls.save_epochs(unsaved)
+                            unsaved = []
+                        await rolls.append(each.partition, append, rolled.append)
+                except Exception as error:
+                    self._fail_partition(each.topic, each.partition, each.result, error)
+        finally:
+            # Flush the finished segments last: creating files is slower while threads sync others.
+            for partition in rolled:
+                partition.request_flush(partition)
+
+    async def _validate(self, waiting: _Waiting, turns: QueuedTurns) -> ValidatedBatch:
+        """Validate a batch in as many turns as it needs."""
+
+        def begin() -> Validation:
+            config = waiting.partition.log.config  # as of the first step
+            return (yield from validate_in_steps(waiting.records, config, self._now_ms))
+
+        if waiting.validation is None:
+            await turns.step()
+        return await self._ctx.services.validations.finish(waiting.validation or begin(), begin)
+
+    def _append_after_wait(self, waiting: _Waiting, batch: ValidatedBatch) -> None:
+        """Append a batch that has waited. Raises an error if its partition has changed."""
+        self._now_ms = self._ctx.services.clock.wall_ms()
+        partition = find_partition(waiting.topic, waiting.result.index, self._ctx)
+        if partition is not waiting.partition:  # it was deleted and created again
+            raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        check_again(partition, self._request.acks)
+        batch.renew_append_time(self._now_ms)
+        self._append(partition, batch, waiting.result)
 
     def _append(
         self, partition: Partition, batch: ValidatedBatch, result: PartitionProduceResponse
@@ -207,60 +265,6 @@ class _Produce:
         if self._pending_acks:
             return DelayedProduce(self._request, self._response, self._pending_acks, self._ctx)
         return self._response if has_response else None
-
-    async def _respond_later(self) -> ProduceResponse | None:
-        await self.append_waiting()
-        response: ProduceResponse | None = await completed(self.respond())
-        return response
-
-    async def append_waiting(self) -> None:
-        """Append the queued batches."""
-        waiting, self._waiting = self._waiting, []
-        rolling = [each.partition for each in waiting if not isinstance(each.batch, memoryview)]
-        rolls = self._ctx.services.partitions.rolls
-        if rolling:
-            await rolls.save_epochs(rolling)
-        try:
-            for each in waiting:
-                try:
-                    batch = each.batch
-                    if isinstance(batch, memoryview):
-                        batch = await self._validate_in_turns(batch, each.partition)
-                        with suppress(RollDue):
-                            self._append_after_wait(each, batch)
-                            continue
-                        rolling.append(each.partition)
-                    append = partial(self._append_after_wait, each, batch)
-                    await rolls.append(each.partition, append)
-                except Exception as error:
-                    self._fail_partition(each.topic, each.partition, each.result, error)
-        finally:
-            # Flush the finished segments last: creating files is slower while threads sync others.
-            for partition in rolling:
-                partition.request_flush(partition)
-
-    async def _validate_in_turns(self, records: memoryview, partition: Partition) -> ValidatedBatch:
-        """Validate a batch in the rest of this turn, or else in the next one, or else in many."""
-        services, budget = self._ctx.services, self._ctx.connection.budget
-        for _ in range(2):
-            with suppress(OverBudget):
-                return validate(records, partition.log.config, self._now_ms, _CLIENT, budget)
-            await services.partitions.rolls.next_turn()
-            budget.spent_bytes = 0
-        async with services.validations:
-            budget.spent_bytes = TURN_BYTES  # the next batch does not share the last of these turns
-            steps = validate_in_steps(records, partition.log.config, self._now_ms, budget)
-            return await Turns().finish(steps)
-
-    def _append_after_wait(self, waiting: _Waiting, batch: ValidatedBatch) -> None:
-        """Append a batch that has waited. Raises an error if its partition has changed."""
-        self._now_ms = self._ctx.services.clock.wall_ms()
-        partition = find_partition(waiting.topic, waiting.result.index, self._ctx)
-        if partition is not waiting.partition:  # it was deleted and created again
-            raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        check_again(partition, self._request.acks)
-        batch.renew_append_time(self._now_ms)
-        self._append(partition, batch, waiting.result)
 
     def _fail_partition(
         self,

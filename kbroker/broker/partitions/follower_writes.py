@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.storage.append_origin import Origin
-from kbroker.storage.errors import DiskError, RollDue
+from kbroker.storage.errors import DiskError
 from kbroker.storage.log.follower_append import append_to_active
 from kbroker.storage.log.truncation import increment_log_start_offset
 from kbroker.storage.record.batch import INT64_MAX
@@ -29,14 +30,8 @@ def append_fetched(
     """
     log = partition.log
     if records:
-        try:
-            _append(partition, records, now_ms)
-        except RollDue as due:
-            if log.needs_epoch_save:
-                raise
-            partition.roll_for(due)
-            partition.request_flush(partition)
-            _append(partition, records, now_ms)
+        append = partial(_append, partition, records, now_ms)
+        partition.with_roll(append, partition.request_flush, may_sync=False)
     high_watermark = min(high_watermark, log.log_end_offset)
     if high_watermark > partition.high_watermark:
         partition.advance_high_watermark(high_watermark)

@@ -5,8 +5,8 @@ A leader's high watermark follows its own log end, or the flushed part of the lo
 while the ISR is smaller than `min.insync.replicas`. A follower's high watermark is what its leader
 says. It moves up only in `advance_high_watermark`.
 
-A Produce calls `validate`, `append_validated` and `acks_future`. The broker's own writers call
-`append`. A write's future belongs to the leadership in which it was made (`commit_queue.py`).
+A Produce calls `append_validated` and `acks_future`. The broker's own writers call `append`.
+A write's future belongs to the leadership in which it was made (`commit_queue.py`).
 
 Three jobs are functions of modules above this one: `isr_upkeep` tracks a leader's followers,
 `follower_writes` writes a follower's log, and `deletion` serves DeleteRecords.
@@ -15,7 +15,8 @@ Three jobs are functions of modules above this one: `isr_upkeep` tracks a leader
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
 
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import (
@@ -49,6 +50,8 @@ if TYPE_CHECKING:
     from .counts import TopicCounts
     from .followers import IsrChange
     from .interfaces import IsrKeeper, PartitionListener, PartitionStore
+
+T = TypeVar("T")
 
 ISOLATION_READ_COMMITTED = 1
 ACKS_ALL, ACKS_LEADER, ACKS_NONE = -1, 1, 0
@@ -259,10 +262,6 @@ class Partition:
 
     # --- writing
 
-    def validate(self, records: memoryview, now_ms: int, origin: Origin) -> ValidatedBatch:
-        """Check one batch against the topic's config. Raises the errors of `validator.validate`."""
-        return validate(records, self.log.config, now_ms, origin)
-
     def append_validated(
         self,
         batch: ValidatedBatch,
@@ -272,7 +271,7 @@ class Partition:
     ) -> AppendInfo:
         """Append a batch as the leader, move the high watermark, and wake waiting fetches.
 
-        Raises the errors of `Log.append`. After RollDue, repeat it in `Rolls.append`.
+        Raises the errors of `Log.append`. After RollDue, repeat it in `with_roll`.
         """
         log = self.log
         try:
@@ -330,26 +329,31 @@ class Partition:
 
         Raises StorageError if nothing was written.
         """
-        batch = self.validate(records, now_ms, origin)
-        try:
-            info = self.append_validated(batch, now_ms, verification, transaction_version)
-        except RollDue as due:
-            self._roll_at_once(due)
-            info = self.append_validated(batch, now_ms, verification, transaction_version)
+        batch = validate(records, self.log.config, now_ms, origin)
+        append = partial(self.append_validated, batch, now_ms, verification, transaction_version)
+        info = self.with_roll(append, self.request_flush, may_sync=True)
         return CommitFuture(self._commits, info.last_offset)
 
-    def _roll_at_once(self, due: RollDue) -> None:
-        """Roll for a writer that cannot wait, even if the epochs must be synced on the loop."""
-        self.roll_for(due)
-        self.request_flush(self)
+    def with_roll(
+        self, append: Callable[[], T], request_flush: Callable[[Partition], None], *, may_sync: bool
+    ) -> T:
+        """Call a leader's or a follower's `append`. If it needs a new segment, roll and repeat it.
 
-    def roll_for(self, due: RollDue) -> None:
-        """Roll like `Log.roll_for`. The caller must request a flush of the finished segment."""
+        `request_flush` is called for the finished segment. Unsaved leader epochs make this raise
+        RollDue, unless it `may_sync` them on the event loop. Raises DiskError if the roll fails.
+        """
         try:
-            self.log.roll_for(due)
-        except DiskError as error:
-            self.note_failure(error)
-            raise
+            return append()
+        except RollDue as due:
+            if self.log.needs_epoch_save and not may_sync:
+                raise
+            try:
+                self.log.roll_for(due)
+            except DiskError as error:
+                self.note_failure(error)
+                raise
+        request_flush(self)
+        return append()
 
     def begin_flush(self, held_from: int) -> None:
         """Hold back the records from `held_from` on until they are flushed."""

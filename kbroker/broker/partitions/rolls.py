@@ -14,6 +14,7 @@ import trio
 
 from kbroker.common.containment import contained
 from kbroker.storage.errors import DiskError, OutOfDescriptors, RollDue
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .flusher import FLUSH_THREADS_MAX
@@ -50,20 +51,20 @@ class Rolls:
             self._unsaved[partition] = None
             self._has_unsaved.set()
 
-    async def append(self, partition: Partition, append: Callable[[], None]) -> None:
-        """Call `append` in a turn of its own, and roll if it still needs a new segment.
+    async def append(
+        self,
+        partition: Partition,
+        append: Callable[[], None],
+        request_flush: Callable[[Partition], None],
+    ) -> None:
+        """Call `Partition.with_roll` in a turn of its own, and save the epochs if it needs that.
 
-        The caller must request a flush afterwards. Raises the errors of `append`, DiskError if the
-        roll fails, and RequestError if the epochs cannot be saved.
+        Raises the errors of `with_roll`, and RequestError if the epochs cannot be saved.
         """
         for _ in range(ATTEMPTS_MAX):
             await self.next_turn()
-            try:
-                return append()
-            except RollDue as due:
-                if not partition.log.needs_epoch_save:
-                    partition.roll_for(due)
-                    return append()
+            with suppress(RollDue):
+                return partition.with_roll(append, request_flush, may_sync=False)
             await self.save_epochs([partition])
         raise RequestError(ErrorCode.KAFKA_STORAGE_ERROR)
 
@@ -78,7 +79,7 @@ class Rolls:
                 nursery.start_soon(self._save_each, left)
 
     async def next_turn(self) -> None:
-        """Wait for a turn of the event loop in which no other append of this queue rolls."""
+        """Wait for a turn of the event loop in which no other Produce of this queue goes on."""
         async with self._turn:
             await trio.lowlevel.checkpoint()
 
@@ -88,6 +89,17 @@ class Rolls:
                 async with self._threads:
                     with contained(f"saving the leader epochs of {partition}"):
                         await _save(partition)
+
+
+class QueuedTurns(Turns):
+    """The turns of a Produce. They wait among the rolls, so many requests make no long stall."""
+
+    def __init__(self, rolls: Rolls) -> None:
+        super().__init__(0)
+        self._rolls = rolls
+
+    async def _wait(self) -> None:
+        await self._rolls.next_turn()
 
 
 async def _save(partition: Partition) -> None:

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, ClassVar, Protocol
 
 import trio
 
+from .memory import RequestMemory
+from .produce_validations import Validations
 from .refused_batches import RefusedBatches
 from .response_turns import Queue, ResponseTurns
 
@@ -67,6 +69,8 @@ class NodeServices:
     kraft_version: Callable[[], int]  # the quorum's level, which the image does not hold
     supported_features: Mapping[str, tuple[int, int]]  # name -> lowest and highest level (KIP-584)
     authorizer: Authorizer | None = None
+    # The dispatcher replaces it with one that has its limit.
+    request_memory: RequestMemory = field(default_factory=lambda: RequestMemory(-1))
 
 
 @dataclass(slots=True, kw_only=True, eq=False, repr=False)
@@ -108,8 +112,7 @@ class Services(NodeServices):
     stopping: trio.Event  # set when the broker begins to stop: long polls answer at once
     # Limits the requests that convert between record formats, each of which needs much memory.
     conversions: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
-    # Limits the batches that are validated over several turns, each of which holds a decompressor.
-    validations: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(4))
+    validations: Validations = field(default_factory=Validations)
     refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
     # Each is called with the id of a topic that was created automatically.
     on_auto_creation: list[Callable[[bytes], None]] = field(default_factory=list)

@@ -11,6 +11,7 @@ from kbroker.storage.producer.transaction_verification import HAS_BEGUN
 from kbroker.storage.record.batch import HEADER, MAGIC, BatchHeader
 from kbroker.wire.errors import ErrorCode, RequestError
 
+from .memory import kept
 from .results import convert_later
 
 if TYPE_CHECKING:
@@ -75,7 +76,7 @@ def verify_transaction(
 ) -> VerifiedPartitions | Coroutine[Any, Any, VerifiedPartitions]:
     """Verify a request's transactional batches. Raises RequestError if the whole request fails.
 
-    The records are copied before a coroutine is returned, because the connection reuses its buffer.
+    The records are kept before a coroutine is returned, because the connection reuses its buffer.
     """
     assert request.transactional_id is not None
     version = ctx.api_version
@@ -132,7 +133,7 @@ def verify_transaction(
     for topic in request.topic_data:
         for data in topic.partition_data:
             if isinstance(data.records, memoryview):
-                data.records = memoryview(bytearray(data.records))
+                data.records = kept(data.records)
     return convert_later(codes, apply_codes)  # type: ignore[arg-type]
 
 

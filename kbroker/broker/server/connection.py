@@ -40,10 +40,11 @@ from .sending import Sender, send_some
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.broker.requests.memory import RequestMemory
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.common.network.transport import Transport
 
-    from .buffers import BufferPool, RequestMemory
+    from .buffers import BufferPool
     from .dispatch import Dispatcher
     from .encoding import ResponseFrame
     from .held_responses import Send
@@ -112,7 +113,7 @@ class Connection:
                 self._postpone_reading()
             elif self._received.receive(self._transport):
                 self.waits_since = now_s
-                self.info.budget.spent_bytes = 0
+                self.info.validated_bytes = 0
                 self._handle_request()
             else:
                 self.close()
@@ -148,7 +149,7 @@ class Connection:
     def resume(self, result: Any, now_s: float) -> Send:
         """Take the result of the operation that it has waited for. Implements Owner."""
         self.waits_since = now_s
-        self.info.budget.spent_bytes = 0
+        self.info.validated_bytes = 0
         if self.state is DELAYED:
             self._response = result
             self._enter(RESPONDING)

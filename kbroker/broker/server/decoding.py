@@ -18,12 +18,11 @@ if TYPE_CHECKING:
     import trio
 
     from kbroker.broker.requests.api import Api
+    from kbroker.broker.requests.memory import RequestMemory
     from kbroker.broker.requests.services import RequestContext
     from kbroker.turns.steps import Steps
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Message
-
-    from .buffers import RequestMemory
 
     Decoded = Message | Coroutine[Any, Any, Message]
     Decode = Callable[[memoryview, int, RequestContext], Decoded]

@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, cast
 import trio
 
 from kbroker.broker.log_once import LogOnce
+from kbroker.broker.requests.memory import RequestMemory
 from kbroker.broker.requests.services import CloseConnection, RequestContext
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.frame import request_header_fields
 from kbroker.wire.limits import NO_LIMITS
 
-from .buffers import RequestMemory
 from .decoding import WIDE_DECODINGS_MAX, RequestDecoder
 from .encoding import ResponseEncoder
 from .large_responses import LargeResponses, UnsentResponses
@@ -64,7 +64,7 @@ class Dispatcher:
         self.request_bytes_max = request_bytes_max
         # Each table's handlers take the context that its services make.
         self.services = cast("Services", services)
-        self.memory = RequestMemory(queued_request_bytes_max)
+        self.memory = services.request_memory = RequestMemory(queued_request_bytes_max)
         self.unsent = UnsentResponses()
         # Wraps the handler of an API and version in metrics. It is set before any request.
         self.add_metrics: Callable[[Api, int, Handle], Handle] | None = None

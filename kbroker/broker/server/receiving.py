@@ -8,17 +8,18 @@ from __future__ import annotations
 from struct import Struct
 from typing import TYPE_CHECKING, Final
 
+from kbroker.broker.requests.memory import POOLED_BUFFER_BYTES
 from kbroker.broker.requests.services import CloseConnection
 
-from .buffers import POOLED_BUFFER_BYTES
 from .encoding import SIZE_BYTES
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.broker.requests.memory import RequestMemory
     from kbroker.common.network.transport import Transport
 
-    from .buffers import BufferPool, RequestMemory
+    from .buffers import BufferPool
 
 _NO_BUFFER: Final = memoryview(b"")
 _TLS_HANDSHAKE: Final = 0x1603  # as a ClientHello begins
@@ -33,7 +34,7 @@ class ReceiveBuffer:
     - The pool's spare one, which all connections share. Most requests are handled there. So
       `receive` must be followed by `drop`, `keep` or `clear` before another connection reads.
     - One that the pool has lent, for bytes that must wait.
-    - One of its own, for a larger frame or while the pool's are scarce.
+    - One of its own, for a larger frame or while the pool's are scarce. It is never reused.
     """
 
     __slots__ = ("_buffer", "_memory", "_pool", "_reserved_bytes", "_start", "size")

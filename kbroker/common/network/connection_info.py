@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kbroker.common.security.principal import ANONYMOUS, Principal
-from kbroker.storage.turn_budget import TurnBudget
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -30,7 +29,7 @@ class ConnectionInfo:
     throttled_until_s: float = 0.0  # Trio's time before which a quota lets no request be handled
     is_lost: bool = False
     is_enveloped: bool = False  # a broker holds the connection, and has forwarded the request
-    budget: TurnBudget = field(default_factory=TurnBudget, compare=False, repr=False)
+    validated_bytes: int = 0  # by the fast path of its Produce requests, in the current turn
 
     def when_lost(self, name: str, action: Callable[[], object]) -> None:
         """Call `action` once when the client is gone. It replaces the last action of this name."""

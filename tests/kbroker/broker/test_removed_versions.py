@@ -127,7 +127,7 @@ async def test_the_quota_counts_records_that_grow_by_conversion(autojump_clock):
 
 
 @pytest.mark.parametrize(
-    ("limit", "value"), [("CONVERTED_BYTES_MAX", 1000), ("CONVERSION_COST_MAX", 1)]
+    ("limit", "value"), [("CONVERTED_BYTES_MAX", 1000), ("CONVERTED_ENTRIES_MAX", 1)]
 )
 async def test_the_quota_does_not_count_records_that_are_left_unconverted(
     limit, value, autojump_clock, monkeypatch
@@ -138,7 +138,7 @@ async def test_the_quota_does_not_count_records_that_are_left_unconverted(
         for _ in range(8):
             await call(client, request_for.produce("t", batch(bytes(900))), 3)
         await set_quota(client, {"client-id": "sim"}, consumer_byte_rate=1000)
-        for _ in range(3 if limit == "CONVERSION_COST_MAX" else 8):
+        for _ in range(3 if limit == "CONVERTED_ENTRIES_MAX" else 8):
             response = await call(client, request_for.fetch("t", 0, replica_id=-1), 3)
             assert response.throttle_time_ms == 0
             assert 900 < len(response.responses[0].partitions[0].records) <= 1000

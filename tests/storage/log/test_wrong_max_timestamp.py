@@ -76,7 +76,8 @@ def test_a_recent_batch_expires_on_time_after_a_restart_and_on_a_follower(
     config = replace(DEFAULT, retention_ms=retention_ms)
     disk, batch = new_disk(), batch_with([0, -MINUTE_MS, 0], count, codec)
     leader = open_at(disk, config)
-    append_batch(leader, batch, leader_epoch=0, now_ms=NOW_MS)  # corrects `batch` in place
+    append_batch(leader, batch, leader_epoch=0, now_ms=NOW_MS)
+    (batch,) = leader.batches(0)
     close(leader)
     for log in (open_at(disk, config), follower_with(batch, config)):
         assert delete_old_segments(log, NOW_MS + MINUTE_MS + retention_ms) == 0
@@ -94,7 +95,7 @@ def test_a_header_that_is_newer_than_all_records_is_corrected_only_by_a_leader(c
 
 def test_a_batch_that_decompresses_beyond_the_limit_is_refused_only_by_a_leader():
     batch = batch_with([0, 0, 0], 500, Codec.GZIP)
-    config = replace(DEFAULT, max_decompressed_batch_bytes=3600)
+    config = replace(DEFAULT, max_decompressed_batch_bytes=3600, compression_type="lz4")
     assert follower_with(batch, config).log_end_offset == 500
     with pytest.raises(DecompressedBatchTooLarge):
         log_with(batch, config)

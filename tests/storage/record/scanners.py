@@ -9,9 +9,9 @@ from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.record import fallback_check, scanner, stream_check
 from kbroker.storage.record.batch import INT64_MAX, INT64_MIN
 from kbroker.storage.record.builder import append_record
-from kbroker.storage.record.incremental_compression import at_once
 from kbroker.storage.record.record import read_headers, spans
 from kbroker.storage.record.scanning import MALFORMED, invalid_record
+from kbroker.turns.steps import at_once
 
 BASE_OFFSET = 2**62
 # On both sides of each change in a varint's length, and the limits.
@@ -52,6 +52,9 @@ def compare(compiled, data, count, limit=0, base=0):
         assert isinstance(result, str) if found is None else result == _checked(found, *rules)
         streamed = _outcome(_check_stream, data, count, rules)
         assert isinstance(streamed, str) if found is None else streamed == result
+    for bounds in ((len(data), count, 2**31), (len(data) // 2, count, 2**31), (len(data), 2, 8)):
+        result = _outcome(scanner.skip_records, data, 0, *bounds)
+        assert _outcome(fallback_check.skip_records, data, 0, *bounds) == result
     result = _outcome(_split, scanner, data, count, base)
     assert _outcome(_split, compiled, data, count, base) == result
     assert isinstance(result, str) if found is None else result == found

@@ -6,6 +6,7 @@ import os
 import runpy
 import sys
 import zlib
+from itertools import product
 from pathlib import Path
 from types import ModuleType
 
@@ -13,7 +14,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kbroker.storage.record import scanning
+from kbroker.storage.record import fallback_check, scanning
 from kbroker.storage.record.builder import append_record
 from kbroker.storage.record.fallback_check import timestamp_delta_range
 from kbroker.storage.record.scanning import MALFORMED, WHY_NOT_COMPILED, check, scanner
@@ -122,3 +123,18 @@ def test_offset_deltas_of_one_two_and_three_bytes_are_checked(index, error):
     assert scanner.check(bytes(content), 8200, 0, 0, 0, True) == (0, not error, [], False)
     rest = bytes(content[scanner.skip_records(bytes(content), 0, len(content), 3, 99)[0] :])
     assert timestamp_delta_range(rest, 8197, True, 3) == (None if error else (0, 0))
+
+
+@pytest.mark.parametrize("first", [60, 8190, 16_380, 2**20 - 11])
+def test_the_fallback_does_not_count_from_zero_for_a_later_part_of_a_batch(first, monkeypatch):
+    def counted(*factors):
+        for each in product(*factors):
+            made.append(each)
+            yield each
+
+    content, made = bytearray(), []
+    monkeypatch.setattr(fallback_check, "product", counted)
+    for number in range(first, first + 10):
+        append_record(content, number, 0, b"k", b"")
+    assert timestamp_delta_range(bytes(content), 10, True, first) == (0, 0)
+    assert 10 <= len(made) < 100

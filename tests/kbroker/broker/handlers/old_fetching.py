@@ -10,7 +10,7 @@ from kbroker.storage.append_origin import Origin
 from kbroker.storage.record import any_format
 from kbroker.storage.record.builder import build_marker
 from kbroker.storage.record.down_conversion import to_old_format
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from tests.kbroker.broker.broker_parts import NOW_MS
 
 from .data_path import DataPath

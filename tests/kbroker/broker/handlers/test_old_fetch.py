@@ -198,7 +198,7 @@ async def test_a_response_is_bounded_and_no_partition_starves(path, monkeypatch,
     assert served == {0, 1, 2}
 
 
-async def test_other_tasks_run_while_one_large_batch_is_converted(path):
+async def test_other_tasks_run_while_one_large_batch_is_converted(path, autojump_clock):
     fill(path.add("t"), 3000, value=b"")
     turns = 0
 

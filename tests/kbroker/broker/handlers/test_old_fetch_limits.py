@@ -12,7 +12,6 @@ import trio
 import trio.testing
 
 from kbroker.broker.handlers import fetch, old_fetch
-from kbroker.broker.partitions.turns import TURN_COST
 from kbroker.compat.kit import batches
 from kbroker.compat.kit.old_batches import OldRecord, wrapped
 from kbroker.storage.log_config import LogConfig
@@ -43,7 +42,7 @@ async def fetch_three(path):
 
 
 async def test_a_response_ends_after_enough_work_although_it_is_small(path, monkeypatch):
-    monkeypatch.setattr(old_fetch, "CONVERSION_COST_MAX", 25_000)
+    monkeypatch.setattr(old_fetch, "CONVERTED_ENTRIES_MAX", 100)
     for index in range(3):
         partition = path.add("t", index)
         for _ in range(10):
@@ -58,7 +57,7 @@ async def test_a_response_ends_after_enough_work_although_it_is_small(path, monk
 
 
 async def test_work_on_a_batch_that_fails_counts_for_the_response(path, monkeypatch):
-    monkeypatch.setattr(old_fetch, "CONVERSION_COST_MAX", 1)
+    monkeypatch.setattr(old_fetch, "CONVERTED_ENTRIES_MAX", 1)
     for index in range(3):
         partition = path.add("t", index)
         append(partition, zipped(99))
@@ -84,9 +83,9 @@ def test_headers_are_not_parsed_because_one_record_can_have_millions(monkeypatch
     assert [(each.key, each.value) for each in records(convert(stored, 1))] == [(b"k", b"v")] * 2
 
 
-def test_a_stream_of_empty_gzip_members_takes_several_turns():
+def test_a_stream_of_empty_gzip_members_takes_a_step_for_each():
     steps = incremental_compression.decompressed(Codec.GZIP, gzip.compress(b"") * 600, 100)
-    assert TURN_COST < sum(steps) < 2 * TURN_COST
+    assert sum(steps) == 600
 
 
 def test_a_stored_compressed_batch_of_format_1_is_parsed_one_message_in_each_step(monkeypatch):

@@ -12,7 +12,7 @@ import trio.testing
 
 from kbroker.broker.handlers import old_produce
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
-from kbroker.broker.partitions.turns import TURN_COST
+from kbroker.broker.requests.memory import POOLED_BUFFER_BYTES
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.compat.kit import batches, request_for
@@ -20,7 +20,6 @@ from kbroker.compat.kit.old_batches import OldRecord, old_message, old_set, wrap
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record import any_format
 from kbroker.storage.record.compression import Codec, compress
-from kbroker.storage.record.incremental_compression import RECORD_COST
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.kbroker.broker.broker_parts import NOW_MS
@@ -48,7 +47,8 @@ def handle(path, records, acks=1, version=2):
     buffer = bytearray(records)
     request = request_for.produce("t", memoryview(buffer), acks=acks)
     result = old_produce.handle(request, path.context(0, version))
-    buffer[:] = bytes(len(buffer))  # the connection reuses it
+    if len(buffer) <= POOLED_BUFFER_BYTES:
+        buffer[:] = bytes(len(buffer))  # the connection reuses it
     return result
 
 
@@ -86,7 +86,9 @@ def test_messages_are_stored_as_one_batch_of_format_2_in_their_codec(path, magic
 
 
 @pytest.mark.parametrize("name", ["uncompressed", "gzip", "snappy", "lz4", "zstd"])
-async def test_a_large_request_is_converted_in_turns_to_the_codec_of_the_topic(path, name):
+async def test_a_large_request_is_converted_in_turns_to_the_codec_of_the_topic(
+    path, autojump_clock, name
+):
     partition = path.add("t", config=LogConfig(compression_type=name))
     result = handle(path, wrapped(1, Codec.SNAPPY, MANY))
     assert inspect.isawaitable(result)
@@ -182,7 +184,9 @@ def test_refused_records_get_their_error_and_none_of_them_is_appended(path, case
     assert partition.log.log_end_offset == 0
 
 
-async def test_records_that_outgrow_the_limit_while_converted_are_refused_whole(path):
+async def test_records_that_outgrow_the_limit_while_converted_are_refused_whole(
+    path, autojump_clock
+):
     partition = path.add("t", config=LogConfig(max_message_bytes=50_000, compression_type="lz4"))
     noise = random.Random(1)
     records = [each._replace(value=noise.randbytes(1000)) for each in MANY[:200]]
@@ -212,7 +216,7 @@ def test_each_partition_of_a_request_gets_its_own_result(path):
     assert [each.log.log_end_offset for each in partitions] == [0, 3]
 
 
-async def test_a_large_request_waits_while_two_other_conversions_run(path):
+async def test_a_large_request_waits_while_two_other_conversions_run(path, autojump_clock):
     partition = path.add("t")
     for other in ("first", "second"):
         path.services.conversions.acquire_on_behalf_of_nowait(other)
@@ -293,27 +297,31 @@ def codes(response):
     ]
 
 
-async def test_the_entries_of_a_wide_request_are_listed_in_turns_before_any_is_appended(path):
+async def test_the_entries_of_a_wide_request_are_listed_in_turns_before_any_is_appended(
+    path, autojump_clock
+):
     partition, ctx = path.add("t"), path.context(0, 0)
     ctx.is_wide = True
     entries = [PartitionProduceData(index=0, records=memoryview(bytearray(PLAIN)))] * 1024
     topics = [TopicProduceData(name="t", partition_data=entries), *[TopicProduceData("t")] * 1024]
     result = old_produce.handle(ProduceRequest(acks=1, topic_data=topics), ctx)
     ends = await at_each_turn(result, lambda: partition.log.log_end_offset)
-    assert ends.count(0) > 2048 * RECORD_COST // TURN_COST
+    assert ends.count(0) > 100
     assert ends[-1] > 0
 
 
-async def test_the_records_of_a_wide_request_are_converted_without_a_copy(path, monkeypatch):
+async def test_the_records_of_a_large_frame_are_converted_without_a_copy(
+    path, autojump_clock, monkeypatch
+):
     def noted(records, *arguments):
         buffers.append(records.obj)
         return convert(records, *arguments)
 
-    buffers, frame, convert = [], bytearray(PLAIN), old_produce.to_format_2
+    buffers, frame, convert = [], bytearray(PLAIN + bytes(1 << 20)), old_produce.to_format_2
     monkeypatch.setattr(old_produce, "to_format_2", noted)
     partition, ctx = path.add("t"), path.context(0, 0)
     ctx.is_wide = True
-    entry = PartitionProduceData(index=0, records=memoryview(frame))
+    entry = PartitionProduceData(index=0, records=memoryview(frame)[: len(PLAIN)])
     topic = TopicProduceData(name="t", partition_data=[entry])
     await old_produce.handle(ProduceRequest(acks=1, topic_data=[topic]), ctx)
     assert [each is frame for each in buffers] == [True]

@@ -16,6 +16,7 @@ from kbroker.broker.partitions.partition import ACKS_ALL, ACKS_LEADER
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.log.flush import flush
+from kbroker.storage.log.validator import validate
 from kbroker.storage.record.builder import build_marker
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_parts import NOW_MS
@@ -52,7 +53,7 @@ def catch_up(partition):
 
 
 def produce(partition, acks):
-    validated = partition.validate(batch(b"x"), NOW_MS, Origin.CLIENT)
+    validated = validate(batch(b"x"), partition.log.config, NOW_MS, Origin.CLIENT)
     appended = partition.append_validated(validated, NOW_MS, None)
     return partition.acks_future(appended, acks)
 

@@ -5,7 +5,7 @@ import pytest
 from kbroker.broker.coordinators.group.encoding import decode
 from kbroker.broker.coordinators.runtime.result import Writer
 from kbroker.compat.kit import request_for
-from kbroker.storage.record.incremental_compression import at_once
+from kbroker.turns.steps import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.leave_group import MemberIdentity
 from tests.kbroker.broker.coordinators.group.consumer.consumer_group import ConsumerRig

@@ -1,6 +1,7 @@
 """A Produce that decompresses to many bytes is validated in turns, with bounded memory."""
 
 import tracemalloc
+from itertools import count as counter
 
 import pytest
 import snappy
@@ -8,13 +9,17 @@ import trio
 from trio.testing import wait_all_tasks_blocked
 
 from kbroker.broker.handlers import produce
+from kbroker.broker.requests.memory import POOLED_BUFFER_BYTES, RequestMemory
+from kbroker.broker.requests.produce_validations import SLOTS, SPARE_SLOT_S
 from kbroker.broker.requests.results import completed
 from kbroker.compat.kit import request_for
-from kbroker.storage.log.validator import TURN_BYTES
+from kbroker.storage.log import validator
+from kbroker.storage.log.validator import ORDINARY_BYTES
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import HEADER, records
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec, compress
+from kbroker.turns import driver
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceResponse
 from tests.kbroker.broker.broker_parts import NOW_MS
@@ -26,7 +31,8 @@ from tests.storage.record.damage import sealed
 
 
 @pytest.fixture
-def path(tmp_path):
+def path(tmp_path, monkeypatch, mock_clock):
+    monkeypatch.setattr(driver, "current_time", counter().__next__)  # each step ends a turn
     return DataPath(tmp_path)
 
 
@@ -41,7 +47,8 @@ def begin(path, *batches, ctx=None):
     request.topic_data[0].partition_data = [PartitionProduceData(*it) for it in enumerate(buffers)]
     result = produce.handle(request, ctx or path.context(0, 12))
     for each in buffers:
-        each[:] = bytes(len(each))
+        if len(each) <= POOLED_BUFFER_BYTES:
+            each[:] = bytes(len(each))
     return result
 
 
@@ -84,15 +91,15 @@ async def test_a_single_snappy_block_over_the_limit_is_refused(path):
     assert await codes(begin(path, sent)) == [ErrorCode.MESSAGE_TOO_LARGE]
 
 
-async def test_the_batches_of_a_request_share_the_budget_of_each_turn(path):
+async def test_the_batches_after_the_first_megabyte_of_a_request_are_appended_in_turns(path):
     partitions = [path.add("t", index) for index in range(6)]
-    result = begin(path, *[zeros(TURN_BYTES * 2 // 5)] * 6)
+    result = begin(path, *[zeros(ORDINARY_BYTES * 2 // 5)] * 6)
     seen = await each_turn(result, lambda: sum(each.log_end_offset for each in partitions))
-    assert set(seen) == {2, 4, 6}
+    assert set(seen) == {3, 4, 5, 6}
 
 
 async def test_a_refused_request_uses_up_the_budget_of_the_one_behind_it(path):
-    partition, ctx, size = path.add("t", 0), path.context(0, 12), TURN_BYTES * 3 // 5
+    partition, ctx, size = path.add("t", 0), path.context(0, 12), ORDINARY_BYTES * 3 // 5
     refused = begin(path, zeros(size, timestamp=NOW_MS * 1000), ctx=ctx)
     waiting = begin(path, zeros(size), ctx=ctx)
     assert partition.log_end_offset == 0
@@ -115,11 +122,11 @@ async def test_a_large_batch_takes_many_turns_and_little_memory(path, count):
 @pytest.mark.parametrize(
     ("codec", "padding"),
     [
-        (Codec.GZIP, compress(Codec.GZIP, b"") * 8000),
-        (Codec.SNAPPY, compress(Codec.SNAPPY, b"") * 8000),
-        (Codec.SNAPPY, b"\0\0\0\1\0" * 8000),
-        (Codec.ZSTD, compress(Codec.ZSTD, b"") * 8000),
-        (Codec.ZSTD, compress(Codec.ZSTD, b"")[:-3] + bytes(3) * 128_000 + b"\1\0\0"),
+        (Codec.GZIP, compress(Codec.GZIP, b"") * 200),
+        (Codec.SNAPPY, compress(Codec.SNAPPY, b"") * 200),
+        (Codec.SNAPPY, b"\0\0\0\1\0" * 200),
+        (Codec.ZSTD, compress(Codec.ZSTD, b"") * 200),
+        (Codec.ZSTD, compress(Codec.ZSTD, b"")[:-3] + bytes(3) * 3200 + b"\1\0\0"),
     ],
     ids=["gzip members", "snappy headers", "snappy chunks", "zstd frames", "zstd blocks"],
 )
@@ -140,22 +147,89 @@ async def test_a_batch_is_recompressed_in_turns(path, wanted):
     assert list(records(stored)) == list(records(memoryview(sent)))
 
 
-async def test_only_large_batches_wait_while_four_others_are_validated(path):
-    partitions = [path.add("t", index) for index in range(3)]
-    for other in range(4):
-        path.services.validations.acquire_on_behalf_of_nowait(other)
-    small = zeros(TURN_BYTES * 3 // 5)
+def take_slots(path, *, and_spare):
+    validations = path.services.validations
+    for other in range(SLOTS):
+        validations.slots.acquire_on_behalf_of_nowait(other)
+    if and_spare:
+        validations.spare_slot.acquire_on_behalf_of_nowait(0)
+    return validations
+
+
+async def test_only_large_batches_wait_while_all_slots_are_taken(path):
+    partitions = [path.add("t", index) for index in range(4)]
+    validations, small = take_slots(path, and_spare=True), zeros(ORDINARY_BYTES * 3 // 5)
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(completed, begin(path, small, small, zeros(TURN_BYTES)))
+        nursery.start_soon(completed, begin(path, *[small] * 3, zeros(ORDINARY_BYTES)))
         await wait_all_tasks_blocked()
-        assert [each.log_end_offset for each in partitions] == [1, 1, 0]
-        path.services.validations.release_on_behalf_of(0)
-    assert partitions[2].log_end_offset == 1
+        assert [each.log_end_offset for each in partitions] == [1, 1, 1, 0]
+        validations.spare_slot.release_on_behalf_of(0)
+    assert partitions[3].log_end_offset == 1
+
+
+async def test_a_large_batch_overtakes_more_huge_ones_than_there_are_slots(path, mock_clock):
+    partition, huge = path.add("t", 0), zeros(100_000, 200)
+    async with trio.open_nursery() as nursery:
+        for _ in range(SLOTS + 1):
+            nursery.start_soon(completed, begin(path, huge))
+        for _ in range(5):
+            await trio.lowlevel.checkpoint()
+        mock_clock.jump(SPARE_SLOT_S)
+        assert await codes(begin(path, zeros(2 * ORDINARY_BYTES))) == [0]
+        assert partition.log_end_offset == 1
+    assert partition.log_end_offset == 1 + 200 * (SLOTS + 1)
+
+
+async def test_no_batch_of_a_request_is_decompressed_twice(path, monkeypatch):
+    def noted(*arguments, **options):
+        streams.append(arguments)
+        return pieces(*arguments, **options)
+
+    streams, pieces = [], validator.pieces
+    monkeypatch.setattr(validator, "pieces", noted)
+    for index in range(4):
+        path.add("t", index)
+    assert await codes(begin(path, *[zeros(2_100_000, codec=Codec.GZIP)] * 4)) == [0] * 4
+    assert len(streams) == 4
+
+
+async def test_a_waiting_request_holds_neither_a_copy_nor_decompressed_records(path, nursery):
+    path.add("t", 0, config=LogConfig(max_message_bytes=1 << 30))
+    take_slots(path, and_spare=True)
+    sent = [memoryview(bytearray(zeros(3_000_000, 1, each))) for each in (Codec.NONE, Codec.GZIP)]
+    tracemalloc.start()
+    try:
+        for each in sent:
+            request = request_for.produce("t", each)
+            nursery.start_soon(completed, produce.handle(request, path.context(0, 12)))
+        await wait_all_tasks_blocked()
+        assert tracemalloc.get_traced_memory()[0] < 500_000
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+async def test_a_request_counts_as_queued_until_only_its_acks_are_left(path, is_cancelled):
+    partition, sent, woken = path.add("t", 0, replicas=(1, 2)), zeros(ORDINARY_BYTES), []
+    memory = path.services.request_memory = RequestMemory(len(sent))
+    validations = take_slots(path, and_spare=True)
+    request = request_for.produce("t", memoryview(sent), acks=-1)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(completed, produce.handle(request, path.context(0, 12)))
+        await wait_all_tasks_blocked()
+        assert not memory.take(1, lambda: woken.append(partition.log_end_offset))
+        if not is_cancelled:
+            validations.spare_slot.release_on_behalf_of(0)
+            await wait_all_tasks_blocked()
+            assert woken
+            assert nursery.child_tasks
+        nursery.cancel_scope.cancel()
+    assert woken == [0 if is_cancelled else 1]
 
 
 async def test_a_leader_that_is_replaced_during_the_validation_refuses_the_batch(path):
     partition = path.add("t", 0)
-    waiting = begin(path, zeros(TURN_BYTES))
+    waiting = begin(path, zeros(ORDINARY_BYTES))
     partition.apply(partition_state(2, (1, 2), leader_epoch=7))
     assert await codes(waiting) == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
     assert partition.log_end_offset == 0
@@ -164,13 +238,13 @@ async def test_a_leader_that_is_replaced_during_the_validation_refuses_the_batch
 async def test_a_batch_that_was_validated_in_turns_can_roll(path):
     partition = path.add("t", 0, config=LogConfig(segment_ms=1000))
     for timestamp in (NOW_MS - 2000, NOW_MS):
-        assert await codes(begin(path, zeros(TURN_BYTES, timestamp=timestamp))) == [0]
+        assert await codes(begin(path, zeros(ORDINARY_BYTES, timestamp=timestamp))) == [0]
     assert [each.base_offset for each in partition.log.segments] == [0, 1]
     assert partition in path.flush_requests
 
 
 async def test_waiting_batches_without_acks_keep_their_order_after_a_close(autojump_clock):
-    sizes = [TURN_BYTES * 3 // 5, TURN_BYTES * 3 // 4, 1, TURN_BYTES * 2, 2]
+    sizes = [ORDINARY_BYTES * 3 // 5, ORDINARY_BYTES * 3 // 4, 1, ORDINARY_BYTES * 2, 2]
     async with running() as rig:
         producer = Caller(await rig._connect())
         for size in sizes:
@@ -196,13 +270,15 @@ async def test_a_batch_whose_transaction_ends_before_its_validation_is_refused(
         if earlier:
             await producer.send("t", b"a", version=version)
         validations = machine.running._parts.services.validations
-        validations.total_tokens = 1
-        sent = producer.batch(bytes(TURN_BYTES), sequence=earlier, timestamps=[1], codec=Codec.ZSTD)
+        validations.slots.total_tokens = 1
+        sent = producer.batch(
+            bytes(ORDINARY_BYTES), sequence=earlier, timestamps=[1], codec=Codec.ZSTD
+        )
         request = request_for.produce("t", sent, transactional_id="p")
-        async with validations:
+        async with validations.slots, validations.spare_slot:
             await sender.send(request, version)
             await trio.sleep(1)
-            assert validations.statistics().tasks_waiting
+            assert validations.spare_slot.statistics().tasks_waiting
             assert await producer.end(is_commit=False, version=end_version) == ErrorCode.NONE
             await trio.sleep(1)
         assert await codes(sender.receive(request.API_KEY, ProduceResponse, version)) == [code]
