@@ -6,7 +6,7 @@ Defaults are those of Kafka's LogConfig and ServerConfigs.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from .record.compression import DECOMPRESSED_BYTES_MAX
 from .record.record import RECORD_BYTES_MAX
@@ -52,13 +52,10 @@ class LogConfig:
     segment_jitter_ms: int = 0
     segment_ms: int = 7 * 24 * _HOUR_MS
     unclean_leader_election_enable: bool = False
+    # These follow from `cleanup_policy`. A property would cost each append a call.
+    deletes: bool = field(init=False)  # old segments are deleted by time and size
+    compacts: bool = field(init=False)  # the log keeps only the last record of a key
 
-    @property
-    def deletes(self) -> bool:
-        """Whether old segments are deleted by time and size."""
-        return DELETE in self.cleanup_policy
-
-    @property
-    def compacts(self) -> bool:
-        """Whether the log keeps only the last record of a key."""
-        return COMPACT in self.cleanup_policy
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "deletes", DELETE in self.cleanup_policy)
+        object.__setattr__(self, "compacts", COMPACT in self.cleanup_policy)

@@ -52,6 +52,7 @@ class LeaderEpochCache:
         self._disk = disk
         self._path = f"{directory}/{LEADER_EPOCH_CHECKPOINT}"
         self._epochs: list[int] = []
+        self.latest_epoch: int | None = None  # the last of them, which each append reads
         self._start_offsets: list[int] = []
         self._stored = [] if is_new else read_leader_epochs(disk, self._path)
         self._changes = self._written = 0  # numbers of the last requested and completed writes
@@ -64,10 +65,6 @@ class LeaderEpochCache:
     @property
     def path(self) -> str:
         return self._path
-
-    @property
-    def latest_epoch(self) -> int | None:
-        return self._epochs[-1] if self._epochs else None
 
     @property
     def has_several(self) -> bool:
@@ -83,7 +80,7 @@ class LeaderEpochCache:
 
         Without `write`, the file is stale until `flush`.
         """
-        if self._epochs and self._epochs[-1] == epoch and self._start_offsets[-1] <= start_offset:
+        if self.latest_epoch == epoch and self._start_offsets[-1] <= start_offset:
             return
         self._assign(epoch, start_offset)
         if write:
@@ -98,7 +95,7 @@ class LeaderEpochCache:
     def _assign(self, epoch: int, start_offset: int) -> None:
         if epoch < 0 or start_offset < 0:
             raise ValueError(f"leader epoch {epoch} cannot start at offset {start_offset}")
-        if self._epochs and self._epochs[-1] == epoch and self._start_offsets[-1] <= start_offset:
+        if self.latest_epoch == epoch and self._start_offsets[-1] <= start_offset:
             return
         keep = len(self._epochs)
         while keep and (
@@ -106,6 +103,7 @@ class LeaderEpochCache:
         ):
             keep -= 1
         self._epochs[keep:] = [epoch]
+        self.latest_epoch = epoch
         self._start_offsets[keep:] = [start_offset]
 
     def end_offset_for(self, requested_epoch: int, log_end_offset: int) -> EpochEndOffset:
@@ -147,6 +145,7 @@ class LeaderEpochCache:
             keep -= 1
         if end_offset >= 0 and keep < len(self._epochs):
             del self._epochs[keep:], self._start_offsets[keep:]
+            self.latest_epoch = self._epochs[-1] if keep else None
             # Write at once: the replacement batches may have an earlier epoch, and then recovery
             # could not tell that these entries are stale.
             if write:
@@ -169,6 +168,7 @@ class LeaderEpochCache:
         if not self._epochs and not self._stored:
             return False
         self._epochs.clear()
+        self.latest_epoch = None
         self._start_offsets.clear()
         if write:
             self._write()

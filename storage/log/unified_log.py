@@ -272,7 +272,7 @@ class Log:
         try:
             # A batch without a producer id has not loaded this state yet. Loading replays the log,
             # so it must come before the write.
-            producers = self.producers
+            producers = self.loaded_producers or self.producers
             self.write(batch, first_offset, last_offset, header.max_timestamp, last_offset)
         except RollDue:
             raise  # nothing was written

@@ -158,7 +158,15 @@ def validate_in_steps(view: memoryview, config: LogConfig, now_ms: int) -> Steps
         raise batch_error(error, config.max_decompressed_batch_bytes) from error
     except MALFORMED as error:
         raise invalid_record(error) from error
-    max_timestamp, is_sequential = _check_records(checked, header, config, now_ms, is_rebuilt)
+    max_timestamp, is_sequential, rejected, _ = checked
+    if header.attributes & TIMESTAMP_TYPE_MASK:
+        max_timestamp = _check_stamped_records(rejected, header, config, now_ms)
+    elif rejected:
+        raise _rejected_records(checked, config, now_ms)
+    elif max_timestamp > INT64_MAX:
+        raise InvalidRecord(f"timestamp {max_timestamp} is out of range")
+    if not is_sequential and header.is_compressed and not is_rebuilt:
+        raise InvalidRecord("the offset deltas of compressed records must be 0, 1, 2, ...")
     if is_rebuilt:
         codec = _CODECS[config.compression_type]
         work_bytes *= ORDINARY_BYTES // step_bytes(codec, compression_level(config, codec))
@@ -325,28 +333,15 @@ def _allowed_timestamps(config: LogConfig, now_ms: int) -> tuple[int, int]:
     return now_ms - before_max_ms if is_limited else INT64_MIN, now_ms + after_max_ms
 
 
-def _check_records(
-    checked: Checked, header: BatchHeader, config: LogConfig, now_ms: int, is_rebuilt: bool
-) -> tuple[int, bool]:
-    """Return the records' largest timestamp, and whether their offset deltas are 0, 1, 2, ...
-
-    Raises InvalidRecord or InvalidTimestamp, which list any rejected records.
-    """
-    largest, is_sequential, rejected, has_invalid_timestamp = checked
-    if header.attributes & TIMESTAMP_TYPE_MASK:
-        largest = _check_stamped_records(rejected, header, config, now_ms)
-    elif rejected:
-        earliest, latest = _allowed_timestamps(config, now_ms)
-        errors = [
-            RecordError(index, _NO_KEY if at is None else _out_of_range(at, earliest, latest))
-            for index, at in rejected
-        ]
-        raise _rejection(errors, has_invalid_timestamp)
-    elif largest > INT64_MAX:
-        raise InvalidRecord(f"timestamp {largest} is out of range")
-    if not is_sequential and header.is_compressed and not is_rebuilt:
-        raise InvalidRecord("the offset deltas of compressed records must be 0, 1, 2, ...")
-    return largest, is_sequential
+def _rejected_records(checked: Checked, config: LogConfig, now_ms: int) -> InvalidRecord:
+    """Build the error that lists the records which the scanner has rejected."""
+    _, _, rejected, has_invalid_timestamp = checked
+    earliest, latest = _allowed_timestamps(config, now_ms)
+    errors = [
+        RecordError(index, _NO_KEY if at is None else _out_of_range(at, earliest, latest))
+        for index, at in rejected
+    ]
+    return _rejection(errors, has_invalid_timestamp)
 
 
 def _check_stamped_records(

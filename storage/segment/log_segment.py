@@ -250,8 +250,8 @@ class LogSegment:
             if waited_ms > config.segment_ms - self.roll_jitter_ms:
                 return True
         return (
-            self.indexes.offset.is_full
-            or self.indexes.time.is_full
+            self.indexes.offset.is_full()
+            or self.indexes.time.is_full()
             or not 0 <= last_offset - self.base_offset <= MAX_RELATIVE_OFFSET
         )
 

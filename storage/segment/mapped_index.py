@@ -62,9 +62,8 @@ class MappedIndex:
             self._load()
         return self._entries
 
-    @property
     def is_full(self) -> bool:
-        """Whether the segment must roll before another entry is added."""
+        """Return True if the segment must roll before another entry is added."""
         if not self._loaded:
             self._load()
         return self._entries >= self._capacity

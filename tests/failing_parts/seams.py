@@ -3,15 +3,18 @@
 A `Watch` traces every call that is made for a request. A call's arguments show which part it
 concerns: a topic name or id, a partition index, a group, a member, a path, or an object that has
 one of these. A call that concerns exactly one part is a seam, unless it catches failures itself
-(with `refusal`) or is listed in `NO_SEAMS`.
+(with `except Exception`) or is listed in `NO_SEAMS`.
 """
 
 from __future__ import annotations
 
+import ast
 import os
 import sys
 from collections import Counter
+from functools import cache
 from inspect import CO_ASYNC_GENERATOR, CO_COROUTINE, CO_GENERATOR
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import kbroker
@@ -48,7 +51,6 @@ NO_SEAMS: Final = {
     "string_hash": "is about the order of all",
     "topic_partition_hash": "is about the order of all",
 }
-_GUARDS: Final = {"refusal", "_refused", "_fail_partition"}
 # Records in the log are being replayed, and can no longer be refused.
 _REPLAYS: Final = ("MetadataImage.apply", "GroupShard.replay", "TransactionShard.replay_written")
 # The attributes that show which part an object concerns.
@@ -129,9 +131,9 @@ class Watch:
             or not code.co_filename.startswith(_FOLDERS)
             or code.co_filename.startswith(_WIRE)
             or code.co_qualname in NO_SEAMS
-            or not _GUARDS.isdisjoint(code.co_names)
             or (self._seam is not None and (self.has_failed or code is not self._seam.code))
             or not self._is_about_the_part(frame)
+            or _is_guard(code)
             or not _serves_a_request(frame)
         ):
             return
@@ -174,6 +176,27 @@ class Watch:
             part = next((self._names[each] for each in pieces if each in self._names), None)
         if part is not None:
             found.add(part)
+
+
+def _is_guard(code: CodeType) -> bool:
+    """Return True if the function turns any exception into a result."""
+    if "refusal" in code.co_names:
+        return True
+    return "Exception" in code.co_names and any(
+        line in _catch_all_lines(code.co_filename) for _, _, line in code.co_lines()
+    )
+
+
+@cache
+def _catch_all_lines(path: str) -> set[int]:
+    """Return the lines of a file's `except Exception` clauses that do not end with `raise`."""
+    return {
+        node.lineno
+        for node in ast.walk(ast.parse(Path(path).read_text("utf-8")))
+        if isinstance(node, ast.ExceptHandler)
+        and getattr(node.type, "id", None) == "Exception"
+        and not isinstance(node.body[-1], ast.Raise)
+    }
 
 
 def _serves_a_request(frame: FrameType) -> bool:

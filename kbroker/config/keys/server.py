@@ -177,7 +177,7 @@ class ServerKeys(Keyed):
         "queued.max.request.bytes",
         LONG,
         -1,
-        doc="While requests being received or decoded hold this many bytes, no other "
+        doc="While requests being received, decoded or appended hold this many bytes, no other "
         "request is read; 0 or less means no limit.",
     )
     queued_max_requests = Key(

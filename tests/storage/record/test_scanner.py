@@ -46,6 +46,7 @@ def test_a_compiled_scanner_is_used_only_if_it_was_built_from_the_source(monkeyp
     source = Path(scanning.__file__).with_name("scanner.py").read_bytes()
     compiled = ModuleType(scanning.COMPILED)
     compiled.SOURCE_CRC, compiled.check = zlib.crc32(source + edit), None
+    compiled.skip_records = None
     monkeypatch.setitem(sys.modules, scanning.COMPILED, compiled)
     loaded = runpy.run_path(scanning.__file__, run_name=f"{scanning.__name__}_copy")
     assert (loaded["scanner"] is compiled) == (loaded["WHY_NOT_COMPILED"] is None) == (not edit)

@@ -57,7 +57,7 @@ def test_an_index_file_is_preallocated_while_active_and_trimmed_on_close() -> No
 
 def test_an_index_is_full_when_its_bytes_are_used() -> None:
     index = filled([(100 + i, i) for i in range(4)], max_bytes=39)
-    assert index.is_full
+    assert index.is_full()
     assert index.entries == 4
 
 

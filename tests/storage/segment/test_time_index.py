@@ -60,7 +60,7 @@ def test_a_timestamp_that_does_not_increase_adds_no_entry() -> None:
 
 def test_a_full_time_index_reserves_one_entry_for_the_segment_roll() -> None:
     index = filled([(1, 101), (2, 102)], max_bytes=36)
-    assert index.is_full
+    assert index.is_full()
     index.maybe_append(3, 103)
     assert index.last_entry() == (3, 103)
 

@@ -111,8 +111,8 @@ async def test_only_requests_of_the_same_turn_share_a_budget(harness: Harness) -
     spent = []
 
     def spend(request: Message, ctx: RequestContext, proceed: Callable[..., Any]) -> Any:
-        spent.append(ctx.connection.budget.spent_bytes)
-        ctx.connection.budget.spent_bytes += 1
+        spent.append(ctx.connection.validated_bytes)
+        ctx.connection.validated_bytes += 1
         return proceed(request, ctx)
 
     harness.dispatcher.intercept(ApiKey.PRODUCE, spend)
