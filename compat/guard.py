@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
+from kbroker.common.security.acl import CLUSTER_NAME, AclResource, PatternType
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codec import decode
 from kbroker.wire.errors import ProtocolError
@@ -56,6 +57,10 @@ WRITES = _apis(
     ALTER_SHARE_GROUP_OFFSETS DELETE_SHARE_GROUP_OFFSETS
     STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE"""
 )
+# With a login, a run has users and ACLs of its own.
+OF_ACCESS = _apis("CREATE_ACLS DELETE_ACLS ALTER_USER_SCRAM_CREDENTIALS")
+EVERYONE, SHARED_RESOURCES = "User:*", ("*", CLUSTER_NAME)
+EXACT_PATTERNS = (PatternType.LITERAL, PatternType.PREFIXED)
 # Patterns for the paths of fields, such as `topics.name`.
 TOPIC_FIELDS = re.compile(
     r"(topics|topic_data|topics_data|topic_partitions)\.(name|topic)$|topic_names?$|_topics$"
@@ -69,7 +74,6 @@ LISTINGS = {
     ApiKey.LIST_GROUPS: ("groups", "group_id"),
     ApiKey.LIST_TRANSACTIONS: ("transaction_states", "transactional_id"),
     ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS: ("results", "user"),
-    ApiKey.DESCRIBE_ACLS: ("resources", "resource_name"),
 }
 
 
@@ -89,6 +93,7 @@ class Guard:
     is_disposable: bool = False
     foreign_names: frozenset[str] = frozenset()  # of the topics and groups that were there before
     verifies_transactions: bool = True  # whether the broker refuses writes outside an open one
+    has_login: bool = False
     refusal: str = ""  # the last one, for a caller that cannot catch it
     _own_topic_ids: set[bytes] = field(default_factory=set)
     _own_sessions: set[int] = field(default_factory=set)
@@ -129,6 +134,12 @@ class Guard:
             setattr(response, items, shown)
         if key == ApiKey.FETCH:
             self._own_sessions.add(response.session_id)
+        elif key == ApiKey.DESCRIBE_ACLS:
+            for one in response.resources:
+                one.acls = [a for a in one.acls if self._shows_acl(one.resource_name, a.principal)]
+            response.resources = [
+                one for one in response.resources if one.acls or self._shows(one.resource_name)
+            ]
         elif key == ApiKey.DESCRIBE_LOG_DIRS:
             for one in response.results:
                 one.topics = [topic for topic in one.topics if self._shows(topic.name)]
@@ -148,6 +159,10 @@ class Guard:
         """Return whether a listing may have a name. On a disposable broker, some lack the mark."""
         return self.owns(name) or (self.is_disposable and name not in self.foreign_names)
 
+    def _shows_acl(self, resource: str, principal: str) -> bool:
+        names_nobody = principal == EVERYONE and resource in SHARED_RESOURCES
+        return self._shows(resource) or self.owns(principal) or names_nobody
+
     def _is_echo(self, element: Any) -> bool:
         """Return whether an element only says that a name or id of the request is of no use."""
         name = getattr(element, "name", None) or ""
@@ -165,7 +180,8 @@ class Guard:
                 api.min_version <= version <= api.max_version or version in api.removed_versions
             ):
                 raise Unsafe("it sends an unknown API or version")
-            if api.key not in READS and api.key not in WRITES:
+            is_of_access = self.has_login and api.key in OF_ACCESS
+            if not (api.key in READS or api.key in WRITES or is_of_access):
                 raise Unsafe(f"it sends {api.name}")
             request = decode(api.request, version, frame, header.body_position)
         except ProtocolError as error:
@@ -205,6 +221,20 @@ class Guard:
                         return "changes the cluster's configs"
                     if not self.owns(one.resource_name):
                         return "names a resource that is not the run's own"
+            case ApiKey.CREATE_ACLS:
+                # The first ACL on a resource can lock everyone else out of it, whoever it is for.
+                for one in request.creations:
+                    if one.resource_type == AclResource.CLUSTER or not self.owns(one.resource_name):
+                        return "names a resource that is not the run's own"
+            case ApiKey.DELETE_ACLS:
+                for one in request.filters:
+                    name = one.resource_name_filter
+                    is_exact = name is not None and one.pattern_type_filter in EXACT_PATTERNS
+                    if not (is_exact and (self.owns(name) or self.owns(one.principal_filter))):
+                        return "could match ACLs that are not the run's own"
+            case ApiKey.ALTER_USER_SCRAM_CREDENTIALS:
+                if not all(self.owns(u.name) for u in (*request.upsertions, *request.deletions)):
+                    return "names a user that is not the run's own"
             case ApiKey.DESCRIBE_CONFIGS:
                 for one in request.resources:
                     name = one.resource_name

@@ -1,7 +1,7 @@
 """Removes what a session of the suite made on someone else's broker.
 
-That is its topics, its groups with their members and configs, and its open transactions. No API
-removes a transactional id: the broker expires it.
+That is its topics, its groups with their members and configs, and its open transactions, and with
+a login its ACLs and users. No API removes a transactional id: the broker expires it.
 """
 
 from __future__ import annotations
@@ -10,10 +10,11 @@ import time
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from kbroker.compat.access import delete_acls, delete_users
 from kbroker.compat.guard import GROUP
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import NotServed, Prefer
-from kbroker.wire.api_keys import API_TABLE
+from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode, ProtocolError
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest, AlterConfigsResource
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
@@ -117,6 +118,8 @@ def remove(broker: Broker, session: str) -> list[str]:
         ("configs of groups", _group_configs, controller),
         ("topics", _topics, controller),
     ]
+    if RawClient.terms and RawClient.terms.login:  # first, since an ACL may lock the login out
+        sweeps[:0] = [("ACLs", _acls, controller), ("users", _users, controller)]
     left = []
     for what, sweep, address in sweeps:
         try:
@@ -137,6 +140,19 @@ def _until_gone(sweep: Callable[[Asker, str], list[str]], asker: Asker, mark: st
             break
         time.sleep(POLL_INTERVAL_S)
     return found
+
+
+def _acls(asker: Asker, mark: str) -> list[str]:
+    if ApiKey.CREATE_ACLS not in asker.served:
+        return []
+    found = delete_acls(asker, lambda name: mark in name)
+    return [f"an ACL for {one.principal_filter} on {one.resource_name_filter}" for one in found]
+
+
+def _users(asker: Asker, mark: str) -> list[str]:
+    if ApiKey.ALTER_USER_SCRAM_CREDENTIALS not in asker.served:
+        return []
+    return [f"the user {name}" for name in delete_users(asker, lambda name: mark in name)]
 
 
 def _transactions(asker: Asker, mark: str) -> list[str]:

@@ -10,6 +10,8 @@ import os
 import re
 import time
 from contextlib import chdir
+from copy import copy
+from dataclasses import replace
 from functools import cache
 from math import inf
 from typing import TYPE_CHECKING, Any, cast
@@ -23,6 +25,7 @@ if TYPE_CHECKING:
 FILE_VARIABLE = "KBROKER_COMPAT_LOGIN"
 FOLDER_VARIABLE = "KBROKER_COMPAT_LOGIN_FOLDER"  # where the file's relative paths start
 TOKEN_LIFETIME_S = 60  # librdkafka asks for a new token before this is over
+NEEDS_SASL = "needs a SASL login in --command-config"
 SECRET_KEYS = re.compile(r"password|secret|\.key$|jaas\.config$")
 
 
@@ -50,6 +53,39 @@ class Login:
         found = [value for key, value in self._properties.items() if SECRET_KEYS.search(key)]
         found += [value for key, value in self._options.items() if SECRET_KEYS.search(key.lower())]
         return sorted(filter(None, found), key=len, reverse=True)
+
+    @property
+    def mechanism(self) -> str:
+        """Return the SASL mechanism, or "" if there is none."""
+        return self._security.sasl.mechanism if self._security.sasl else ""
+
+    @property
+    def user(self) -> str:
+        """Return the user's name, or "" if the mechanism takes none."""
+        return self._options.get("username", "")
+
+    def without_sasl(self) -> Login:
+        """Return a copy whose connections have the same TLS, and do not log in."""
+        other = copy(self)
+        other._security, other._options = replace(self._security, sasl=None), {}
+        return other
+
+    def as_user(self, user: str, password: str, mechanism: str) -> Login:
+        """Return a copy that logs in as another user, with PLAIN or SCRAM."""
+        from kbroker.common.security.credentials import SCRAM_BY_NAME
+        from kbroker.security.authentication.sasl.clients import SaslClient
+        from kbroker.security.authentication.sasl.plain import plain_client
+        from kbroker.security.authentication.sasl.scram import ScramClient
+
+        async def begin() -> ClientExchange:
+            if scram := SCRAM_BY_NAME.get(mechanism):
+                return ScramClient(scram, user, password).exchange()
+            return plain_client(user, password)
+
+        other = self.without_sasl()
+        other._security.sasl = SaslClient(mechanism, begin)
+        other._options = {"username": user, "password": password}
+        return other
 
     def wrap(self, plain: socket.socket, host: str) -> socket.socket:
         """Return the socket, with TLS if the file asks for it."""

@@ -20,7 +20,7 @@ from kbroker.compat.raw import RawClient
 from kbroker.compat.served import NotServed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping
+    from collections.abc import Generator, Mapping
 
     from pluggy import Result
 
@@ -32,8 +32,6 @@ KINDS: Mapping[str, type[Kbroker | ApacheKafka]] = {"kbroker": Kbroker, "apache"
 FOREIGN_WARNINGS = ("default", "ignore::DeprecationWarning", "ignore::ResourceWarning")
 SESSION = pytest.StashKey[str]()  # part of every topic and group name of this session
 LEFT_BEHIND = pytest.StashKey[list[str]]()
-# With --start, `kbroker compat` provides this. It ends the broker by a signal, and starts it again.
-RESTART: pytest.StashKey[Callable[[str], None]] = pytest.StashKey()
 # These helpers get pytest's detailed assertion messages.
 ASSERTING = (
     *("behaviour.topic_requests", "behaviour.consumer_groups", "behaviour.groups"),
@@ -138,7 +136,7 @@ def not_judged(item: pytest.Item) -> str | None:
     fixtures = getattr(item, "fixturenames", ())
     if "start_broker" in fixtures or item.get_closest_marker("own_broker"):
         return "needs a broker that the test starts itself"
-    if item.get_closest_marker("restarts") and RESTART not in item.config.stash:
+    if item.get_closest_marker("restarts") and not item.config.getoption("restart", None):
         return "needs kbroker compat --start"
     call = getattr(item, "callspec", None)
     parameters = call.params.values() if call else ()

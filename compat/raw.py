@@ -10,6 +10,7 @@ import ssl
 import struct
 import time
 from collections import deque
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
 from math import inf
@@ -21,7 +22,7 @@ from kbroker.wire.codec import decode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Iterator, Mapping
     from types import TracebackType
 
     from kbroker.compat.guard import Guard
@@ -61,8 +62,12 @@ class RawClient:
     history: ClassVar[deque[tuple[Message, int, Message]]] = deque(maxlen=HISTORY_MAX)
     terms: ClassVar[Terms | None] = None
 
-    def __init__(self, host: str, port: int, timeout_s: float = 60) -> None:
+    def __init__(
+        self, host: str, port: int, timeout_s: float = 60, *, login: Login | None = None
+    ) -> None:
+        """Connect with `login`, or else with that of the terms."""
         terms = self.terms
+        self._login = login or (terms.login if terms else None)
         if terms is not None:
             host, port = terms.routes.get((host, port), (host, port))
         self._socket = socket.create_connection((host, port), timeout=self.capped(timeout_s))
@@ -73,24 +78,31 @@ class RawClient:
         self._is_logging_in = False
         self._renew_at = inf  # the SASL session
         self._unanswered: float = 0  # frames; infinite once that is unknown
-        if terms is not None and terms.login is not None:
+        if self._login is not None:
             try:
-                self._socket = terms.login.wrap(self._socket, host)
-                self._log_in(terms.login)
+                self._socket = self._login.wrap(self._socket, host)
+                self._log_in(self._login)
             except BaseException:
                 self.close()
                 raise
 
     def _log_in(self, login: Login) -> None:
-        """Log in or renew the session, unseen by tests and reports: the requests hold secrets."""
-        before = self._correlation_id, RawClient.latest
-        self._is_logging_in, self._renew_at = True, inf
-        try:
+        """Log in, or renew the session."""
+        self._renew_at = inf
+        with self.logging_in():
             lifetime_s = login.authenticate(self.ask)
+        self._renew_at = time.monotonic() + lifetime_s
+
+    @contextmanager
+    def logging_in(self) -> Iterator[None]:
+        """Hide the requests of this block from tests and reports, since they hold secrets."""
+        before = self._correlation_id, RawClient.latest
+        self._is_logging_in = True
+        try:
+            yield
         finally:
             self._is_logging_in = False
             self._correlation_id, RawClient.latest = before
-        self._renew_at = time.monotonic() + lifetime_s
 
     @classmethod
     def capped(cls, timeout_s: float) -> float:
@@ -184,9 +196,8 @@ class RawClient:
 
     def send_frame(self, frame: bytes) -> None:
         """Send a frame with its size in front. Several may be under way."""
-        login = self.terms and self.terms.login
-        if login and not self._unanswered and time.monotonic() > self._renew_at:
-            self._log_in(login)
+        if self._login and not self._unanswered and time.monotonic() > self._renew_at:
+            self._log_in(self._login)
         self._send(struct.pack(">i", len(frame)) + frame)
         self._unanswered += 1
 

@@ -32,7 +32,6 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.behaviour.transactions import coordinate_transactions, ends
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import WaitTimeout, comes_to, until
-from kbroker.compat.plugin import RESTART
 from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 
@@ -75,8 +74,8 @@ class Restarted:
 @pytest.fixture(scope="module")
 def restartable(request: pytest.FixtureRequest) -> Iterator[Restartable]:
     """Provide the broker of --start or else a new one, and a function that restarts it."""
-    if RESTART in request.config.stash:
-        yield request.getfixturevalue("broker"), request.config.stash[RESTART]
+    if by_the_command := request.config.getoption("restart", None):
+        yield request.getfixturevalue("broker"), by_the_command
         return
     process = request.getfixturevalue("start_broker")({})
 

@@ -11,13 +11,14 @@ from kbroker.compat.differential.peer import WITHHELD
 from kbroker.compat.differential.recording import read, recorded
 from kbroker.compat.differential.run import numbered
 from kbroker.compat.differential.scenario_runner import askable, run_all
-from kbroker.compat.differential.scenarios import all_scenarios
+from kbroker.compat.differential.scenarios import all_scenarios, secured_scenarios
 from kbroker.compat.reports.results import Outcome
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 
 from .assumptions import DISPOSABLE, Doubts
 from .plan import DONE, UNANSWERED
-from .scenario_checks import INDEPENDENT, first_unanswered, planned_checks, scenario_checks
+from .scenario_checks import INDEPENDENT, SECURED, first_unanswered, planned_checks, scenario_checks
+from .secured_checks import only_of_rights, secured_recordings, why_not_runnable
 from .slowness import outlasting_sessions
 
 if TYPE_CHECKING:
@@ -35,9 +36,10 @@ class Replays:
     def __init__(self, plan: RunPlan, release: Release) -> None:
         self._plan = plan
         self._recording = read(recorded(release))
+        self._recording.scenarios |= secured_recordings(release)
         self.doubts = Doubts(plan, self._recording)
         self._chosen: list[tuple[Scenario, list[Check]]] = []
-        for scenario in all_scenarios():
+        for scenario in (*all_scenarios(), *secured_scenarios()):
             if (found := self._recording.scenarios.get(scenario.name)) and (
                 checks := list(filter(plan.wants, planned_checks(scenario.name, found)))
             ):
@@ -77,6 +79,8 @@ class Replays:
         assert target is not None
         versions = askable(self._recording.served, target.served)
         reason = self.doubts.against(scenario.name)
+        if scenario.name.startswith(SECURED):
+            reason = why_not_runnable(scenario.name, target)
         if scenario.alone and not plan.is_disposable:
             reason = f"{DISPOSABLE}: it changes the cluster"
         if reason or not scenario.is_runnable(versions):
@@ -126,4 +130,7 @@ class Replays:
                 _, api, *version = check.id.split("/")
                 found = reasons.get((api, int(version[0][1:]) if version else 0))
                 check.reason = found or check.reason
+        if scenario.name.startswith(SECURED) and not observed.end:
+            # The doubts would excuse every refusal, which is the subject here.
+            return [only_of_rights(check, self._plan.target) for check in checks]
         return [self.doubts.reconsidered(check) for check in checks]

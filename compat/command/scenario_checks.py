@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 # Scenarios that go through all APIs, and in which one API does not build on another.
 INDEPENDENT = re.compile(r"(boundaries|twice|frames)\.")
+SECURED = ("acls.", "logins.", "rights.", "topic_ids.")  # these need a login
 # Errors in place of which other versions of an API have another error, or none.
 DEPEND_ON_THE_VERSION = re.compile(
     r"_TOPIC_ID|GROUP_ID_NOT_FOUND|MEMBER_ID_REQUIRED|PRODUCER_FENCED|TRANSACTION_ABORTABLE"
@@ -47,7 +48,8 @@ def planned_checks(name: str, recorded: Observations) -> list[Check]:
     for entry in recorded.transcript:
         api = FRAMES if name.startswith("frames.") else main if entry.api == NOTE else entry.api
         check_id = _id(name, entry)
-        checks.setdefault(check_id, Check(check_id, area_of_api(api), steps=0)).steps += 1
+        area = "security" if name.startswith(SECURED) else area_of_api(api)
+        checks.setdefault(check_id, Check(check_id, area, steps=0)).steps += 1
     return list(checks.values())
 
 
@@ -77,10 +79,11 @@ def scenario_checks(
     is_other_node = observed is not None and observed.names.node_id != recorded.names.node_id
     # Why an earlier write took effect only on Kafka, through no fault of the broker.
     detours: dict[str, str] = {}
+    is_independent = INDEPENDENT.match(scenario.name) or scenario.name.startswith(SECURED)
     replaced: dict[str, str] = {}  # remarks, by check
     for key, entry in theirs.items():
         check, difference = checks[_id(scenario.name, entry)], differences.get(key)
-        scope = entry.api if INDEPENDENT.match(scenario.name) else ""
+        scope = entry.api if is_independent else ""
         exemption = offer.lacks(entry.api, entry.version)
         step = ours.get(key)
         if step and step.sent_as is not None and _stands_in(step, difference):

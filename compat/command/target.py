@@ -64,6 +64,7 @@ class Target:
         mark = made_by(session_of(seed))
         guard = Guard(mark, self.foreign_topic_ids, is_disposable, self.foreign_names)
         guard.verifies_transactions = self._verifies_transactions()
+        guard.has_login = login.chosen() is not None
         home = self.node_id if len(self.nodes) > 1 else None
         RawClient.terms = Terms(guard, login.chosen(), timeout_s, self.routes, home)
 

@@ -12,7 +12,6 @@ import pytest
 
 from kbroker.common.releases.release import find_release
 from kbroker.compat import login
-from kbroker.compat.plugin import RESTART
 from kbroker.compat.raw import RawClient
 from kbroker.compat.reports.results import Check, Outcome
 from kbroker.wire.api_keys import ApiKey
@@ -78,7 +77,7 @@ class _Tests:
         self._doubts = doubts
 
     def pytest_configure(self, config: pytest.Config) -> None:
-        config.stash[RESTART] = self._restart
+        config.option.restart = self._restart  # for the tests with the marker `restarts`
 
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         if session.testsfailed:

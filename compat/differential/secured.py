@@ -2,6 +2,9 @@
 
 The scenario's own connections are plaintext, and User:ANONYMOUS is a super user. Other users log in
 with PLAIN at a second listener of the broker, or of the controller.
+
+Under `kbroker compat`, the run's login is the super user, and the others are new SCRAM users at the
+same listener.
 """
 
 from __future__ import annotations
@@ -19,8 +22,11 @@ from kbroker.common.security.acl import (
     PatternType,
     Permission,
 )
+from kbroker.compat import login
+from kbroker.compat.access import create_user
 from kbroker.compat.brokers import HOST, BrokerProcess
 from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.raw import RawClient
 from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.create_acls import CreateAclsResponse
@@ -33,7 +39,7 @@ from kbroker.wire.messages.sasl_authenticate import (
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 from kbroker.wire.schema import fields_of
 
-from .peer import Peer
+from .peer import TIMEOUT_S, Peer
 from .recording import FOLDER, SETTINGS
 
 if TYPE_CHECKING:
@@ -41,7 +47,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.common.releases.release import Release
-    from kbroker.compat.raw import RawClient
+    from kbroker.compat.login import Login
     from kbroker.wire.message import Struct
 
 B = TypeVar("B", bound=BrokerProcess)
@@ -101,14 +107,34 @@ def listener_port(listeners: str, name: str) -> int:
     return int(re.findall(rf"{name}://[^:]*:(\d+)", listeners)[0])
 
 
+def is_foreign() -> bool:
+    """Return whether the broker is someone else's, and not from `secured_broker`."""
+    return login.chosen() is not None
+
+
+def user_name(peer: Peer, number: int) -> str:
+    """Return the name of a user for one scenario. Each scenario has its own `number`."""
+    return peer.name("user") if is_foreign() else USERS[number]
+
+
 @dataclass
 class User(Peer):
     """A peer whose connections log in. Its steps go into the transcript of the scenario's peer."""
 
     user: str = ""
+    own_login: Login | None = None  # on a foreign broker
 
     @classmethod
     def of(cls, peer: Peer, user: str, listener: str = BROKER_LOGIN) -> User:
+        """Return a user. Without a name, its connections do not log in."""
+        made = cls(peer.host, peer.port, peer.versions, peer.prefix, peer.now_ms, user=user)
+        made.transcript, made.history = peer.transcript, peer.history
+        if admin := login.chosen():
+            made.served = peer.served
+            made.own_login = (
+                create_user(peer.host, peer.port, user) if user else admin.without_sasl()
+            )
+            return made
         resource = {
             "resource_type": ResourceType.BROKER,
             "resource_name": "1",
@@ -116,19 +142,18 @@ class User(Peer):
         }
         request = build(DescribeConfigsRequest, 4, {"resources": [resource]})
         (config,) = peer.quietly(request, 4, DescribeConfigsResponse).results[0].configs
-        port = listener_port(config.value or "", listener)
-        return cls(
-            peer.host, port, peer.versions, peer.prefix, peer.now_ms, peer.transcript, user=user
-        )
+        made.port = listener_port(config.value or "", listener)
+        return made
 
     def _client(self, connection: str) -> RawClient:
-        is_new = connection not in self._clients
-        client = super()._client(connection)
-        if is_new:
-            client.ask(SaslHandshakeRequest(mechanism="PLAIN"), 1, SaslHandshakeResponse)
-            login = SaslAuthenticateRequest(auth_bytes=f"\0{self.user}\0{PASSWORD}".encode())
-            assert not client.ask(login, 2, SaslAuthenticateResponse).error_code
-        return client
+        if connection not in self._clients:
+            client = RawClient(self.host, self.port, TIMEOUT_S, login=self.own_login)
+            self._clients[connection] = client
+            if self.user and not self.own_login:
+                client.ask(SaslHandshakeRequest(mechanism="PLAIN"), 1, SaslHandshakeResponse)
+                token = SaslAuthenticateRequest(auth_bytes=f"\0{self.user}\0{PASSWORD}".encode())
+                assert not client.ask(token, 2, SaslAuthenticateResponse).error_code
+        return self._clients[connection]
 
 
 def build(struct: type[Struct], version: int, values: Mapping[str, Any]) -> Any:
@@ -168,19 +193,16 @@ def add_acls(peer: Peer, acls: Iterable[Acl]) -> None:
     await_metadata(peer)
 
 
+def marker_acl(name: str) -> Acl:
+    """Return an ACL without any effect, for a user and a topic that do not exist."""
+    topic = AclResource.TOPIC, name, PatternType.LITERAL
+    return Acl(*topic, f"User:{name}", "*", AclOperation.ALL, Permission.DENY)
+
+
 def await_metadata(peer: Peer) -> None:
     """Wait until the broker has applied every change so far. Apache Kafka responds before that."""
     for _ in range(2):  # the second marker shows that all of the first one's batch is applied
         name = peer.name(f"marker-{time.monotonic_ns()}")
-        marker = Acl(
-            AclResource.USER,
-            name,
-            PatternType.LITERAL,
-            "Marker:m",
-            "*",
-            AclOperation.ALL,
-            Permission.DENY,
-        )
-        peer.quietly(creation_request([marker]), 3, CreateAclsResponse)
+        peer.quietly(creation_request([marker_acl(name)]), 3, CreateAclsResponse)
         request = build(DescribeAclsRequest, 3, acl_filter(resource_name_filter=name))
         peer.until(request, 3, DescribeAclsResponse, lambda response: bool(response.resources))

@@ -1,4 +1,4 @@
-"""A proxy that exits at one version of one API: `crashing_proxy.py PORT UPSTREAM KEY VERSION [FILE]`.
+"""A proxy that exits at one API version: `crashing_proxy.py PORT UPSTREAM KEY VERSION [FILE]`.
 
 With FILE, it does so only once, and creates the file.
 """

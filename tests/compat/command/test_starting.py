@@ -99,7 +99,9 @@ def test_a_broker_that_ignores_sigterm_is_killed(proxy, tmp_path, monkeypatch):
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_the_broker_ends_with_the_command(tmp_path, number):
     (port,) = free_ports(1)
-    with started(tmp_path, f"127.0.0.1:{port}", "--start", KBROKER, TMPDIR=str(tmp_path)) as running:
+    with started(
+        tmp_path, f"127.0.0.1:{port}", "--start", KBROKER, TMPDIR=str(tmp_path)
+    ) as running:
         until(lambda: is_listening(port))
         running.process.send_signal(number)
         running.ended()

@@ -14,19 +14,24 @@ from kbroker.common.security.acl import (
     PatternType,
     Permission,
 )
+from kbroker.compat.access import delete_acls
+from kbroker.compat.differential.peer import WITHHELD
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.secured import (
-    USERS,
     User,
     acl_filter,
     add_acls,
     await_metadata,
     build,
+    is_foreign,
+    user_name,
 )
 from kbroker.compat.differential.topic_requests import make_topic
+from kbroker.compat.guard import Unsafe
+from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_acls import CreateAclsRequest
-from kbroker.wire.messages.delete_acls import DeleteAclsRequest, DeleteAclsResponse
+from kbroker.wire.messages.delete_acls import DeleteAclsRequest
 from kbroker.wire.messages.describe_acls import DescribeAclsRequest
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
@@ -134,7 +139,7 @@ def filtered(peer: Peer) -> None:
 @scenario(CreateAclsRequest)
 def combined(peer: Peer) -> None:
     """Compare the authorized operations, and the right to a producer id, under sets of ACLs."""
-    name, who = peer.name("ab"), USERS[-1]
+    name, who = peer.name("ab"), user_name(peer, -1)
     write, everything = {"operation": AclOperation.WRITE}, {"operation": AclOperation.ALL}
     cases = {
         "a denied prefix": [
@@ -176,7 +181,13 @@ def combined(peer: Peer) -> None:
     }
     with closing(User.of(peer, who)) as user:
         for step, acls in cases.items():
-            add_acls(peer, acls)
+            if is_foreign() and step.startswith("from "):
+                continue  # we do not know which address the broker sees
+            try:
+                add_acls(peer, acls)
+            except Unsafe:
+                peer.note(step, WITHHELD)
+                continue
             (topic,) = user.quietly(build(MetadataRequest, 9, asked), 9, MetadataResponse).topics
             producer = user.quietly(
                 InitProducerIdRequest(transactional_id=None), 4, InitProducerIdResponse
@@ -188,7 +199,7 @@ def combined(peer: Peer) -> None:
 
 @scenario(CreateAclsRequest, FetchRequest)
 def idle_fetch_session(peer: Peer) -> None:
-    name, who = make_topic(peer, "t").name, USERS[-2]
+    name, who = make_topic(peer, "t").name, user_name(peer, -2)
     add_acls(peer, [reading(name, who)])
     with closing(User.of(peer, who)) as user:
         first = build(
@@ -204,6 +215,6 @@ def idle_fetch_session(peer: Peer) -> None:
 
 
 def revoke(peer: Peer, user: str) -> None:
-    filters = [acl_filter(principal_filter=f"User:{user}")]
-    peer.quietly(build(DeleteAclsRequest, 3, {"filters": filters}), 3, DeleteAclsResponse)
+    with RawClient(peer.host, peer.port) as raw:
+        delete_acls(raw, lambda name: name == f"User:{user}")
     await_metadata(peer)

@@ -5,24 +5,23 @@ from __future__ import annotations
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.peer import Peer
+from kbroker.compat import login
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.boundaries import whole
-from kbroker.compat.differential.secured import BROKER_LOGIN, CONTROLLER_LOGIN, USERS, User
+from kbroker.compat.differential.secured import (
+    BROKER_LOGIN,
+    CONTROLLER_LOGIN,
+    USERS,
+    User,
+    is_foreign,
+)
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest
 
 if TYPE_CHECKING:
+    from kbroker.compat.differential.peer import Peer
     from kbroker.wire.message import Message
-
-# The requests that lead to each state, with their versions.
-STATES: dict[str, list[tuple[Message, int]]] = {
-    "at first": [],
-    "after ApiVersions": [(ApiVersionsRequest(), 0)],
-    "after SaslHandshake v0": [(SaslHandshakeRequest(mechanism="PLAIN"), 0)],
-    "after SaslHandshake v1": [(SaslHandshakeRequest(mechanism="PLAIN"), 1)],
-}
 
 
 @scenario(SaslHandshakeRequest)
@@ -35,17 +34,32 @@ def at_a_controller(peer: Peer) -> None:
     _send_in_each_state(peer, CONTROLLER_LOGIN)
 
 
-def _send_in_each_state(peer: Peer, listener: str) -> None:
+def _states() -> dict[str, list[tuple[Message, int]]]:
+    """Return the requests that lead to each state, with their versions."""
+    admin = login.chosen()
+    handshake = SaslHandshakeRequest(mechanism=admin.mechanism if admin else "PLAIN")
+    return {
+        "at first": [],
+        "after ApiVersions": [(ApiVersionsRequest(), 0)],
+        "after SaslHandshake v0": [(handshake, 0)],
+        "after SaslHandshake v1": [(handshake, 1)],
+    }
+
+
+def _newest_versions(peer: Peer, listener: str) -> dict[int, int]:
+    if is_foreign():
+        return {key: versions[-1] for key, versions in peer.versions.items()}
     with closing(User.of(peer, USERS[0], listener)) as user:
         listed = user.quietly(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys
     # Kafka 3.9 also lists ControlledShutdown, for which it has no handler.
-    served = {api.api_key: api.max_version for api in listed if api.api_key in API_TABLE}
+    return {api.api_key: api.max_version for api in listed if api.api_key in API_TABLE}
+
+
+def _send_in_each_state(peer: Peer, listener: str) -> None:
+    served = _newest_versions(peer, listener)
     peer.note("APIs", {API_TABLE[key].name: served[key] for key in sorted(served)})
-    for state, before in STATES.items():
-        stranger = Peer(
-            peer.host, user.port, peer.versions, peer.prefix, peer.now_ms, peer.transcript
-        )
-        with closing(stranger):
+    for state, before in _states().items():
+        with closing(User.of(peer, "", listener)) as stranger:
             # Each refusal is delayed, so all requests are sent before the first response is read.
             pending = []
             for key in sorted(served):

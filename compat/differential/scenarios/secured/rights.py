@@ -27,11 +27,12 @@ from kbroker.compat.differential.scenarios import Scenario
 from kbroker.compat.differential.scenarios.boundaries import whole
 from kbroker.compat.differential.secured import (
     CONTROLLER_LOGIN,
-    USERS,
     User,
     add_acls,
     await_metadata,
     build,
+    is_foreign,
+    user_name,
 )
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic
 from kbroker.compat.differential.transactional_producer import await_transactions
@@ -76,27 +77,30 @@ LOGINS = (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
 REQUEST_TEXT = re.compile(r"Request .* (needs \w+ permission\.|is not authorized\.)", re.DOTALL)
 
 
-def _run_scenario(profile: str, user_name: str, peer: Peer) -> None:
+def _run_scenario(profile: str, peer: Peer) -> None:
+    user = User.of(peer, _user_of(peer, profile))
     names = _prepare(peer)
     patterns = dict.fromkeys(NAMED, (peer.name("mine"), PatternType.PREFIXED))
     patterns[AclResource.CLUSTER] = (CLUSTER_NAME, PatternType.LITERAL)
     add_acls(
         peer,
         [
-            Acl(kind, *patterns[kind], f"User:{user_name}", "*", operation, Permission.ALLOW)
+            Acl(kind, *patterns[kind], f"User:{user.user}", "*", operation, Permission.ALLOW)
             for kind, operation in PROFILES[profile]
         ],
     )
     table = requests(names)
-    with closing(User.of(peer, user_name)) as user:
+    with closing(user):
         for key in dict.fromkeys([*table, *peer.versions]):
             versions = list(reversed(peer.versions.get(key, ())))
             if profile not in AT_EVERY_VERSION:
                 del versions[1:-1]
             for version in versions:
                 _send(user, peer, key, version, table.get(ApiKey(key)), "")
+    if is_foreign():
+        return  # its controller is out of reach
     await_metadata(peer)
-    with closing(User.of(peer, user_name, CONTROLLER_LOGIN)) as user:
+    with closing(User.of(peer, user.user, CONTROLLER_LOGIN)) as user:
         del table[ApiKey.FETCH], table[ApiKey.DESCRIBE_CLUSTER]  # other APIs at a controller
         for api in user.quietly(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys:
             if api.api_key not in API_TABLE:
@@ -110,6 +114,10 @@ def _run_scenario(profile: str, user_name: str, peer: Peer) -> None:
                 "controller ",
             )
     _look_at_changes(peer, names)
+
+
+def _user_of(peer: Peer, profile: str) -> str:
+    return user_name(peer, list(PROFILES).index(profile))
 
 
 def _prepare(peer: Peer) -> Names:
@@ -146,17 +154,20 @@ def _send(
         sent = [
             build(api.request, version, each) for each in table if version >= each.get("since", 0)
         ]
+    sees_all_groups = any(user.user == _user_of(peer, profile) for profile in SEE_ALL_GROUPS)
     for number, request in enumerate(sent):
         user.probe(f"{where}{api.name} v{version} #{number}", request, version)
         answer = _comparable(peer.transcript[-1].answer, user, peer)
+        if not isinstance(answer, dict):
+            continue
         _sort_hashed(peer.transcript[-1].step, answer)
-        if key == ApiKey.LIST_GROUPS and user.user in map(USER_OF.get, SEE_ALL_GROUPS):
+        if key == ApiKey.LIST_GROUPS and sees_all_groups:
             answer["groups"] = [
                 each
                 for each in answer["groups"]
                 if each["group_id"] in (peer.name("mine"), peer.name("theirs"))
             ]
-        if table is None and isinstance(answer, dict) and "AUTHORIZATION_FAILED" not in str(answer):
+        if table is None and "AUTHORIZATION_FAILED" not in str(answer):
             answer = "not refused"
         peer.transcript[-1] = replace(peer.transcript[-1], answer=answer)
 
@@ -207,13 +218,12 @@ def _look_at_changes(peer: Peer, names: Names) -> None:
     )
 
 
-USER_OF = dict(zip(PROFILES, USERS, strict=False))
 # The suffix keeps one name from being a prefix of another, whose topics `ask_own` would list.
 globals().update(
     {
         profile: Scenario(
-            f"rights.{profile}_user", (CreateAclsRequest,), partial(_run_scenario, profile, user)
+            f"rights.{profile}_user", (CreateAclsRequest,), partial(_run_scenario, profile)
         )
-        for profile, user in USER_OF.items()
+        for profile in PROFILES
     }
 )

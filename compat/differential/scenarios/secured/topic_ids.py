@@ -9,7 +9,7 @@ from kbroker.common.security.acl import Acl, AclOperation, AclResource, PatternT
 from kbroker.compat.differential.group_requests import await_coordinator
 from kbroker.compat.differential.rights_requests import PRODUCER, TIMEOUT
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.secured import USERS, User, add_acls, build
+from kbroker.compat.differential.secured import User, add_acls, build, user_name
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, batch
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.message import ZERO_UUID
@@ -18,7 +18,6 @@ from kbroker.wire.messages.create_acls import CreateAclsRequest
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
-USER = USERS[-4]
 # Earlier versions have names. The last of them gets the empty name, which is no id.
 FIRST_WITH_IDS = {
     ApiKey.PRODUCE: 13,
@@ -35,7 +34,7 @@ FIRST_WITH_IDS = {
 
 @scenario(CreateAclsRequest)
 def unknown(peer: Peer) -> None:
-    name = peer.name("mine")
+    name, who = peer.name("mine"), user_name(peer, -4)
     add_acls(
         peer,
         [
@@ -43,7 +42,7 @@ def unknown(peer: Peer) -> None:
                 kind,
                 name,
                 PatternType.LITERAL,
-                f"User:{USER}",
+                f"User:{who}",
                 "*",
                 AclOperation.ALL,
                 Permission.ALLOW,
@@ -52,7 +51,7 @@ def unknown(peer: Peer) -> None:
         ],
     )
     await_coordinator(peer, name)
-    with closing(User.of(peer, USER)) as user:
+    with closing(User.of(peer, who)) as user:
         for kind, topic_id in (("zero", ZERO_UUID), ("unknown", NO_SUCH_ID)):
             for number, (key, fields) in enumerate(_requests(peer, name, topic_id)):
                 api = API_TABLE[key]
