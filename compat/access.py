@@ -86,8 +86,13 @@ def listed_acls(raw: RawClient) -> list[DeleteAclsFilter]:
     everything = DescribeAclsRequest(ANY, None, ANY, None, None, ANY, ANY)
     return [
         DeleteAclsFilter(
-            *(resource.resource_type, resource.resource_name, resource.pattern_type),
-            *(acl.principal, acl.host, acl.operation, acl.permission_type),
+            resource.resource_type,
+            resource.resource_name,
+            resource.pattern_type,
+            acl.principal,
+            acl.host,
+            acl.operation,
+            acl.permission_type,
         )
         for resource in raw.ask(everything, ACL_VERSION, DescribeAclsResponse).resources
         for acl in resource.acls

@@ -37,10 +37,10 @@ def given() -> login.Login:
 
 def last_response(broker: Broker, user: login.Login, version: int = 1) -> Any:
     """Try a login with this version of SaslAuthenticate, and return its last response."""
-    responses = []
+    responses: list[Any] = []
     with RawClient(broker.host, broker.port, login=user.without_sasl()) as raw:
 
-        def send(request: Message, usual_version: int, response: type[Message]) -> Message:
+        def send(request: Message, usual_version: int, response: type[Message]) -> Any:
             used = version if isinstance(request, SaslAuthenticateRequest) else usual_version
             responses.append(raw.ask(request, used, response))
             return responses[-1]

@@ -20,7 +20,6 @@ from kbroker.compat.behaviour.topic_requests import (
     TopicId,
     assert_error,
     assert_none,
-    await_leaders,
     describe,
     fetch,
     fetch_request,
@@ -67,7 +66,11 @@ class Restarted:
         """Do as `prepared`, and wait until the topic has a leader."""
         name, result = self.prepared(preparation)
         with RawClient(self.broker.host, self.broker.port) as raw:
-            await_leaders(raw, name, 1)
+            until(
+                lambda: not list_offset(raw, name, LATEST).error_code,
+                "the topic is gone, or has no leader",
+                timeout_s=raw.capped(LOADING_S),
+            )
         return name, result
 
 
@@ -123,6 +126,7 @@ def committed(raw: RawClient, name: str) -> tuple[int, str | None]:
 
 
 def test_the_broker_keeps_data_across_a_restart(restarted: Restarted) -> None:
+    RawClient.latest = None  # the report should rank the loss, and not the last poll's error
     records_kept = int(restarted.keeps_data)
     assert records_kept == 1, "even the oldest topic is gone or empty"
 

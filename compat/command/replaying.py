@@ -130,7 +130,8 @@ class Replays:
                 _, api, *version = check.id.split("/")
                 found = reasons.get((api, int(version[0][1:]) if version else 0))
                 check.reason = found or check.reason
-        if scenario.name.startswith(SECURED) and not observed.end:
-            # The doubts would excuse every refusal, which is the subject here.
-            return [only_of_rights(check, self._plan.target) for check in checks]
+        if scenario.name.startswith(SECURED):
+            checks = [only_of_rights(check, self._plan.target) for check in checks]
+            if not observed.end:
+                return checks  # the doubts would excuse every refusal, which is the subject here
         return [self.doubts.reconsidered(check) for check in checks]

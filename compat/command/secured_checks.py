@@ -13,12 +13,13 @@ from typing import TYPE_CHECKING
 from kbroker.client.admin.acls import creation_request
 from kbroker.compat import login
 from kbroker.compat.access import ACL_VERSION, listed_acls
+from kbroker.compat.compare import CLOSED, SILENT
 from kbroker.compat.differential.recording import read
 from kbroker.compat.differential.secured import marker_acl, recorded_secured
 from kbroker.compat.guard import EVERYONE, SHARED_RESOURCES
 from kbroker.compat.leftovers import FAILURES
 from kbroker.compat.raw import RawClient
-from kbroker.compat.reports.results import Outcome
+from kbroker.compat.reports.results import Field, Outcome
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_acls import CreateAclsResponse
@@ -28,20 +29,26 @@ from .assumptions import AUTO_CREATION, DISPOSABLE, ONE_BROKER
 if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
     from kbroker.compat.differential.scenario_runner import Observations
-    from kbroker.compat.reports.results import Check, Field
+    from kbroker.compat.reports.results import Check, Difference
 
     from .target import Target
 
 # Quotas need the recorded broker's settings.
 LEFT_OUT = ("throttling.", "logins.at_a_controller")
-# These steps need a controller, the client's address, or every earlier step.
-STEPS_LEFT_OUT = re.compile(r"controller |from |afterwards |(APIs|stored)$")
+STEPS_LEFT_OUT = re.compile(
+    r"controller |from |APIs$"  # they need a controller, or depend on the addresses or the listener
+    r"|afterwards |stored$"  # they need every earlier step, and the guard withholds some
+    r"|(Sasl\w+|ApiVersions) a"  # they are part of a login, which behaviour.logins tests
+    r"|v\d (operation=1[345]|resource_type=7)$"  # no API version says whether a broker knows these
+)
 WITHOUT_USERS = ("acls.created", "acls.filtered")
 # An ACL on the cluster or on "*" can lock others out, if resources without ACLs are open to all.
 ON_SHARED_RESOURCES = ("rights.cluster_", "acls.filtered")
+AUTO_CREATING = re.compile(r"Metadata v\d+ #[23]")  # the steps that need the right to create topics
 OPEN_TO_ALL = "allow.everyone.if.no.acl.found"
 # These send every API. Other scenarios compare the rest of its responses.
-ONLY_OF_RIGHTS = ("rights.", "topic_ids.")
+ONLY_OF_RIGHTS = ("rights.", "topic_ids.", "logins.")
+NOT_LOGGED_IN = re.compile(rf"^({CLOSED}|{SILENT})$|ILLEGAL_SASL_STATE|AUTH\w+_FAILED")
 
 
 def secured_recordings(release: Release) -> dict[str, Observations]:
@@ -94,19 +101,28 @@ def only_of_rights(check: Check, target: Target) -> Check:
     """Return a check without the differences that have nothing to do with authorization."""
     if not check.id.startswith(ONLY_OF_RIGHTS) or check.outcome is not Outcome.DIFFERENT:
         return check
-    kept, reason = [], "it differs, but not in what is authorized"
-    lacks_auto_creation = _setting(target, AUTO_CREATION) != "true"
+    kept, not_compared = [], list(check.not_compared)
     for one in check.differences:
-        fields = tuple(filter(_is_of_rights, one.fields))
-        if one.api == "Metadata" and one.step.endswith("#2") and lacks_auto_creation:
-            fields, reason = (), f"needs {AUTO_CREATION}=true"  # it tests the right to create
-        if fields or one.is_preparation:
+        if (fields := _fields_of_rights(check.id, one, target)) or one.is_preparation:
             kept.append(replace(one, fields=fields))
         else:
-            check.not_compared.append(one.step)
-    if all(one.is_preparation for one in kept):
-        return replace(check, outcome=Outcome.NOT_JUDGED, reason=reason, differences=kept)
-    return replace(check, differences=kept)
+            not_compared.append(one.step)
+    check = replace(check, differences=kept, not_compared=not_compared)
+    if not all(one.is_preparation for one in kept):
+        return check
+    if not kept and len(not_compared) < check.steps:
+        return replace(check, outcome=Outcome.EQUAL)
+    return replace(check, outcome=Outcome.NOT_JUDGED, reason="it differs, but not in its refusals")
+
+
+def _fields_of_rights(check_id: str, difference: Difference, target: Target) -> tuple[Field, ...]:
+    if check_id.startswith("logins."):  # any way to refuse a request will do
+        outcomes = difference.expected, difference.actual
+        kafka_refuses, broker_refuses = (NOT_LOGGED_IN.search(str(one)) for one in outcomes)
+        return (Field("", *outcomes),) if kafka_refuses and not broker_refuses else ()
+    if AUTO_CREATING.match(difference.step) and _setting(target, AUTO_CREATION) != "true":
+        return ()
+    return tuple(filter(_is_of_rights, difference.fields))
 
 
 def _is_of_rights(field: Field) -> bool:

@@ -76,6 +76,15 @@ def test_a_scenario_of_rights_reports_only_differences_in_authorization(field, o
     assert only_of_rights(check, Target(None, {}, 1, {}, {})).outcome == outcome
 
 
+@pytest.mark.parametrize(
+    ("error", "outcome"), [("ILLEGAL_SASL_STATE", "equal"), ("NONE", "different")]
+)
+def test_a_request_before_the_login_may_be_refused_in_any_way_but_not_served(error, outcome):
+    found = [Difference(step="", expected="closed", actual={"error_code": error})]
+    check = Check("logins.at_a_broker/Fetch/v18", "security", Outcome.DIFFERENT, "", found, steps=4)
+    assert only_of_rights(check, Target(None, {}, 1, {}, {})).outcome == outcome
+
+
 @pytest.fixture
 def secured():
     """Provide the arguments that reach a broker with an authorizer, and an admin's connection."""
@@ -93,7 +102,7 @@ def acls_and_users(admin):
     "more",
     [
         [],
-        pytest.param(checks("acls", "rights"), marks=pytest.mark.full),
+        pytest.param(checks("acls", "rights", "logins"), marks=pytest.mark.full),
         pytest.param([*checks("acls", "rights"), "--disposable"], marks=pytest.mark.full),
     ],
 )

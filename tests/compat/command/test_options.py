@@ -76,7 +76,9 @@ def test_the_release_chooses_the_recording(capfd):
 @pytest.mark.full
 def test_a_terminal_gets_a_bar_and_a_pipe_gets_lines(broker, tmp_path):
     words = ["--as", apache.chosen().name, *checks("fetch.waiting")]
-    assert "checks done, 0 different; waiting for " in compat(tmp_path, broker.bootstrap, *words).err
+    assert (
+        "checks done, 0 different; waiting for " in compat(tmp_path, broker.bootstrap, *words).err
+    )
     ours, theirs = pty.openpty()
     command = [sys.executable, "-m", "kbroker", "compat", "--bootstrap", broker.bootstrap, *words]
     environment = os.environ | {"TERM": "xterm"}
