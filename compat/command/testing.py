@@ -38,7 +38,7 @@ DELETING_TOPICS = (
     "clients.admin_",
 )
 # The fixtures of module scope, except `broker`. pytest has no public way to ask for a scope.
-SHARED_FIXTURES = frozenset(("cleaned", "old", "restarted", "stamped", "written"))
+SHARED_FIXTURES = frozenset(("cleaned", "old", "restartable", "restarted", "stamped", "written"))
 
 
 def with_tests(

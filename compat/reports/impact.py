@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from .results import Difference, Field
 
 WRITES = re.compile(r"Produce$|Commit|EndTxn|ToTxn|InitProducerId|ShareAcknowledge|DeleteRecords")
-SECURED = re.compile(r"(rights|topic_ids|acls|logins)\.|behaviour\.logins/")
+SECURED = re.compile(r"(rights|topic_ids|acls)\.|behaviour\.logins/")
 FORBIDDEN = re.compile(r"NONE instead of \w+_AUTH\w+_FAILED|_AUTH\w+_FAILED -> NONE")
 WORDING = re.compile(r"error_message$|^documentation$|^status_detail$")
 BATCH_FIELDS = """size_bytes base_offset leader_epoch magic crc attributes last_offset_delta
@@ -77,6 +77,8 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
         where = "under several checks at once" if check_id == WHOLE_RUN else f"in {check_id}"
         why = "Every client loses the broker, whichever of them sends the request."
         return [(Cause(Severity.CLIENTS, f"The broker crashes or hangs {where}", why), None)]
+    if check_id.startswith("logins.") and difference.fields:
+        return [(_before_the_login(difference), field) for field in difference.fields]
     found = _causes(check_id, difference)
     if SECURED.match(check_id) and (served := [p for p in found if _lets_in(difference, p[0])]):
         why = "A client without the right, or without a valid login, can read or change data."
@@ -93,9 +95,17 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
     return found
 
 
+def _before_the_login(difference: Difference) -> Cause:
+    """Return the same cause for every API, since a broker checks the login in one place."""
+    if error_codes(difference.actual) == {"NONE"}:
+        why = "A client without a valid login can read or change data."
+        return Cause(Severity.DATA, "Requests are served before the login", why)
+    why = "Stock clients do not send them. Make sure that the broker does not process them."
+    return Cause(Severity.DETAIL, "Requests before the login get an unrelated response", why)
+
+
 def _lets_in(difference: Difference, cause: Cause) -> bool:
-    is_served = difference.expected == CLOSED and error_codes(difference.actual) == {"NONE"}
-    return is_served or any(map(FORBIDDEN.search, (cause.title, *difference.mismatches)))
+    return any(map(FORBIDDEN.search, (cause.title, *difference.mismatches)))
 
 
 def _of_odd_request(cause: Cause, odd: str) -> Cause:

@@ -180,6 +180,12 @@ def test_an_unknown_check_is_refused_as_soon_as_all_are_planned(stage, events):
     assert stage.calls[-1] == "remove"
 
 
+def test_an_unknown_skip_is_refused_and_a_list_leaves_out_a_known_one(stage):
+    assert "--skip a.x: there is no such check" in stage.run("--skip=a.x").err
+    stage.steps, stage.returncode = BEGUN[:1], None
+    assert stage.run("--list", "--skip=a.b").out.split() == ["fetch", SECOND]
+
+
 def test_a_check_that_is_planned_late_is_not_refused(stage):
     stage.steps.insert(0, (PLANNED, [Check(FIRST, "fetch")]))
     assert stage.run("--check=c.d").status == 0
