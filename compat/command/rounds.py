@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 
 UNFINISHED = "the run ended early"
 CRASHED = "its process crashed in a client library"
+TIMEOUTS_PER_HANG = 3  # a scenario gives up after two
 LAST_TRY_S = 3.0  # the wait for a broker that has failed, to clean up after all
 
 
@@ -119,8 +120,9 @@ class Rounds:
             if worker.has_begun and not is_confirmed:
                 plan.refuse_unknown(worker.checks)
                 is_confirmed = True
-            done = [worker.checks[check_id] for check_id in worker.done_at]
-            self.progress.count([*earlier, *done], len(earlier) + len(worker.checks))
+            results = [*earlier, *(worker.checks[check_id] for check_id in worker.done_at)]
+            done = [check for check in results if check.reason != UNFINISHED]
+            self.progress.count(done, len(earlier) + len(plan.only or worker.checks))
             if worker.has_begun:
                 self.waiting_for(worker.running_at(time.monotonic()), "ran")
             else:
@@ -133,6 +135,12 @@ class Rounds:
             elif broker and broker.exit and not plan.is_stepwise:
                 # The sooner the round ends, the fewer checks are suspected.
                 watch.failure = broker.exit
+        # After a hang, only the scenario knows which request was the first without a response.
+        deadline = time.monotonic() + TIMEOUTS_PER_HANG * plan.request_timeout_s
+        while plan.is_stepwise and worker.is_in_a_scenario and time.monotonic() < deadline:
+            self.waiting_for("the last requests to time out")
+            if not worker.runs():
+                break
 
     def _restart(self, broker: StartedBroker, signal_name: str, watch: Watch) -> str:
         """Restart the broker for a test. Return why the test cannot be judged, or ""."""

@@ -90,6 +90,10 @@ class Worker:
         """Return whether a check has started. By then all are planned."""
         return bool(self._started_at)
 
+    @property
+    def is_in_a_scenario(self) -> bool:
+        return any(job_of(one) != one for one in self._started_at if one not in self.done_at)
+
     def running_at(self, moment: float) -> str:
         """Name the tests and scenarios that were under way at a moment, or just after it."""
         later = [one for one in self._started_at if self.done_at.get(one, inf) >= moment]

@@ -1,6 +1,6 @@
 """A proxy that exits at one API version: `crashing_proxy.py PORT UPSTREAM KEY VERSION [FILE]`.
 
-With FILE, it does so only once, and creates the file.
+With FILE, it does so only once, and creates the file. With $HANG, it hangs instead.
 """
 
 import os
@@ -11,6 +11,8 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 
+HANGING = threading.Event()
+
 
 def forward(source, sink, fatal=None, once=()):
     with suppress(OSError), source.makefile("rb") as stream:
@@ -20,8 +22,11 @@ def forward(source, sink, fatal=None, once=()):
                 for path in once:
                     Path(path).touch()
                 print("panic: index out of range", flush=True)
-                os._exit(3)
-            sink.sendall(size + frame)
+                if "HANG" not in os.environ:
+                    os._exit(3)
+                HANGING.set()
+            if not HANGING.is_set():
+                sink.sendall(size + frame)
     with suppress(OSError):
         sink.shutdown(socket.SHUT_RDWR)
 

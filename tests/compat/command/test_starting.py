@@ -58,6 +58,12 @@ def test_a_crash_that_does_not_recur_is_reported_and_blames_no_check(proxy, tmp_
     assert "--check" not in crash["repeat"]
 
 
+@pytest.mark.full
+def test_a_hang_is_blamed_on_the_first_request_without_a_response(proxy, tmp_path):
+    ended = compat(tmp_path, "", "--start", f"HANG=1 {proxy}", *BOTH, "--request-timeout=5")
+    assert (ended.different, ended.report["left_behind"]) == ([FATAL], [])
+
+
 def test_a_skipped_check_is_not_sent_even_by_the_rest_of_its_scenario(proxy, tmp_path):
     words = *checks("fetch.offsets/Fetch/v4", OTHER), "--skip=*/Fetch/v12"
     ended = compat(tmp_path, "", "--start", proxy, *words)
@@ -108,6 +114,7 @@ def test_the_broker_ends_with_the_command(tmp_path, number):
     until(lambda: not is_listening(port))
 
 
+@pytest.mark.full
 def test_a_broker_that_does_not_start_again_is_one_cause(proxy, tmp_path):
     command = f"mkdir {{data}}/lock && {proxy}"
     ended = compat(tmp_path, "", "--start", command, "--area=restarts")
