@@ -25,7 +25,7 @@ docs/compat.md for the report, and for what is safe on a cluster that is in use.
 
 examples:
   kbroker compat --bootstrap localhost:9092 --report report.html
-  kbroker compat --start './broker --port {port} --dir {data}'
+  kbroker compat --start './broker {host}:{port} {data}'
 """
 
 

@@ -12,3 +12,16 @@ def built(struct, fields):
         return built(kind, one) if isinstance(one, dict) else one
 
     return struct(**{name: value(name, one) for name, one in fields.items()})
+
+
+def frame(api, version=None, **fields):
+    api = API_TABLE[ApiKey[api]]
+    version = api.max_version if version is None else version
+    data = request_header(api.key, version, 1, "c") + encode(built(api.request, fields), version)
+    return len(data).to_bytes(4) + data
+
+
+def screened(guard, api, **fields):
+    response = built(API_TABLE[ApiKey[api]].response, fields)
+    guard.screen(response)
+    return response

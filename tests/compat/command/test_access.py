@@ -21,8 +21,10 @@ from kbroker.wire.messages.describe_user_scram_credentials import (
     DescribeUserScramCredentialsRequest,
 )
 
+from .messages import frame, screened
 from .running import checks, compat
-from .test_guard import FOREIGN, OWN, frame, screened
+
+OWN, FOREIGN = "t-mark-1", "orders"
 
 
 def creation(name, kind=AclResource.TOPIC):

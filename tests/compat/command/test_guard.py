@@ -16,11 +16,9 @@ from kbroker.compat.guard import (
 )
 from kbroker.compat.raw import RawClient, Terms
 from kbroker.wire.api_keys import API_TABLE, ApiKey
-from kbroker.wire.codec import encode
-from kbroker.wire.frame import request_header
 from kbroker.wire.schema import tagged, untagged
 
-from .messages import built
+from .messages import frame, screened
 
 OWN, FOREIGN = "t-mark-1", "orders"
 OWN_ID, FOREIGN_ID, GUESSED_ID = b"o" * 16, b"f" * 16, b"g" * 16
@@ -31,19 +29,6 @@ HARMLESS = (
     *("configs.key", "server_assignor", "subtopology_id", "process_id", "user_endpoint.host"),
     *("client_tags.key", "client_tags.value"),
 )
-
-
-def frame(api, version=None, **fields):
-    api = API_TABLE[ApiKey[api]]
-    version = api.max_version if version is None else version
-    data = request_header(api.key, version, 1, "c") + encode(built(api.request, fields), version)
-    return len(data).to_bytes(4) + data
-
-
-def screened(guard, api, **fields):
-    response = built(API_TABLE[ApiKey[api]].response, fields)
-    guard.screen(response)
-    return response
 
 
 def config(kind, name):
