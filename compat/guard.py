@@ -75,6 +75,7 @@ LISTINGS = {
     ApiKey.LIST_TRANSACTIONS: ("transaction_states", "transactional_id"),
     ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS: ("results", "user"),
 }
+Joined = tuple[int, int, str]  # a producer's id and epoch, and a group in its open transaction
 
 
 class Unsafe(Exception):
@@ -96,6 +97,8 @@ class Guard:
     has_login: bool = False
     refusal: str = ""  # the last one, for a caller that cannot catch it
     _own_topic_ids: set[bytes] = field(default_factory=set)
+    _adding: tuple[str, Joined] | None = None  # by the AddOffsetsToTxn that is under way
+    _added: dict[str, set[Joined]] = field(default_factory=dict)  # by transactional id
     _own_sessions: set[int] = field(default_factory=set)
 
     def check(self, data: bytes) -> None:
@@ -140,6 +143,8 @@ class Guard:
             response.resources = [
                 one for one in response.resources if one.acls or self._shows(one.resource_name)
             ]
+        elif key == ApiKey.ADD_OFFSETS_TO_TXN and self._adding and not response.error_code:
+            self._added.setdefault(self._adding[0], set()).add(self._adding[1])
         elif key == ApiKey.DESCRIBE_LOG_DIRS:
             for one in response.results:
                 one.topics = [topic for topic in one.topics if self._shows(topic.name)]
@@ -188,6 +193,13 @@ class Guard:
             raise Unsafe("it sends a malformed frame") from error
         if why := self._objection(request) or self._foreign_name(request, version):
             raise Unsafe(f"its {api.name} {why}")
+        self._follow_transactions(request)
+
+    def _follow_transactions(self, request: Any) -> None:
+        if request.API_KEY == ApiKey.ADD_OFFSETS_TO_TXN:
+            self._adding = request.transactional_id, _joined(request)
+        elif request.API_KEY in (ApiKey.END_TXN, ApiKey.INIT_PRODUCER_ID):
+            self._added.pop(request.transactional_id, None)
 
     def _objection(self, request: Any) -> str | None:
         """Return why a request reaches too far whichever names it has, or None."""
@@ -204,7 +216,8 @@ class Guard:
                         return f"asks for over {PARTITIONS_MAX} partitions"
             case ApiKey.TXN_OFFSET_COMMIT if not self.verifies_transactions:
                 # No marker would ever end it, and __consumer_offsets would not be compacted again.
-                return "could leave a hanging transaction, since the broker does not verify it"
+                if _joined(request) not in self._added.get(request.transactional_id, ()):
+                    return "could leave a hanging transaction, since the broker does not verify it"
             case ApiKey.ELECT_LEADERS if not request.topic_partitions:
                 return "is for all partitions"
             case ApiKey.DESCRIBE_TOPIC_PARTITIONS if not request.topics:
@@ -262,6 +275,10 @@ class Guard:
                 if may_exist or (writes and (kind == "topic" or not is_nothing)):
                     return f"names a {kind} that is not the run's own"
         return None
+
+
+def _joined(request: Any) -> Joined:
+    return request.producer_id, request.producer_epoch, request.group_id
 
 
 def _is_internal(element: Any) -> bool:

@@ -72,6 +72,16 @@ class Asker(RawClient):
             raise NotServed(f"{api.name} is not served")
         return self.ask(request, version, api.response)
 
+    def listing(self, request: Message, at_most: int = 99) -> Any:
+        """Send a read like `newest`, and in older versions while the response is malformed."""
+        version = self.version(type(request), at_most)
+        try:
+            return self.newest(request, at_most)
+        except ProtocolError:  # the checks of that version report it
+            if not 0 <= self.version(type(request), version - 1) < version:
+                raise
+            return self.listing(request, version - 1)
+
 
 def made_by(session: str) -> str:
     """Return the text that every name of a session contains."""
@@ -104,7 +114,7 @@ def remove(broker: Broker, session: str) -> list[str]:
     mark = made_by(session)
     try:
         with Asker(broker.host, broker.port) as asker:
-            cluster = asker.newest(MetadataRequest(topics=[]), ONE_LISTING)
+            cluster = asker.listing(MetadataRequest(topics=[]), ONE_LISTING)
     except FAILURES as error:
         return [f"whatever has {mark} in its name ({type(error).__name__}: {error})"]
     nodes = {one.node_id: (one.host, one.port) for one in cluster.brokers}
@@ -167,7 +177,7 @@ def _transactions(asker: Asker, mark: str) -> list[str]:
 
 
 def _groups(asker: Asker, mark: str) -> list[str]:
-    ours = [one for one in asker.newest(ListGroupsRequest()).groups if mark in one.group_id]
+    ours = [one for one in asker.listing(ListGroupsRequest()).groups if mark in one.group_id]
     for group in ours:
         if group.group_type.lower() in HEARTBEATING:
             _empty_by_heartbeats(asker, group.group_id, *HEARTBEATING[group.group_type.lower()])
@@ -182,7 +192,7 @@ def _groups(asker: Asker, mark: str) -> list[str]:
 def _empty_classic_group(asker: Asker, group: str) -> None:
     if min(asker.version(DescribeGroupsRequest), asker.version(LeaveGroupRequest)) < 0:
         return
-    described = asker.newest(DescribeGroupsRequest(groups=[group])).groups
+    described = asker.listing(DescribeGroupsRequest(groups=[group])).groups
     for member in (member for one in described for member in one.members):
         leaving = LeaveGroupRequest(group_id=group)
         if asker.version(LeaveGroupRequest) >= LEAVES_FOR_OTHERS:
@@ -214,7 +224,7 @@ def _group_configs(asker: Asker, mark: str) -> list[str]:
 
 
 def _topics(asker: Asker, mark: str) -> list[str]:
-    listed = asker.newest(MetadataRequest(topics=None), ONE_LISTING).topics
+    listed = asker.listing(MetadataRequest(topics=None), ONE_LISTING).topics
     names = [topic.name for topic in listed if topic.name and mark in topic.name]
     for first in range(0, len(names), TOPICS_AT_ONCE):
         some = names[first : first + TOPICS_AT_ONCE]

@@ -32,6 +32,8 @@ if TYPE_CHECKING:
     R = TypeVar("R", bound=Message)
     S = TypeVar("S", bound=Struct)
 
+IS_REFUSED = "is refused"  # ends the reason for a config that the broker lacks
+BLIND_WAIT_S = 0.2  # for something that the broker has no working API to tell
 # Earlier versions have other record formats, list segments, or keep offsets in ZooKeeper.
 OLDEST_ALIKE: Mapping[int, int] = {
     ApiKey.PRODUCE: 3,
@@ -128,16 +130,17 @@ def restored(request: Any, wanted: Prefer, version: int, response: R) -> R:
     return response
 
 
-def missing_fields(key: int, preferred: int, version: int) -> frozenset[str]:
-    """Return the names of the preferred version's response fields that `version` cannot fill."""
+def unshared_fields(key: int, versions: Collection[int]) -> frozenset[str]:
+    """Return the names of the fields that a restored response has in only some of the versions."""
     _, filled = BATCHED.get(key, (0, set()))
-    return _names(key, "response", preferred) - _names(key, "response", version) - filled
+    names = [_names(key, "response", version) for version in versions]
+    return frozenset.union(*names) - frozenset.intersection(*names) - filled
 
 
 def require_configs(names: Collection[str], error_code: int) -> None:
     """Raise NotServed if the broker refused to prepare a topic because of these valid configs."""
     if names and error_code == ErrorCode.INVALID_CONFIG:
-        raise NotServed(f"{' or '.join(names).replace('_', '.')} is refused")
+        raise NotServed(f"{' or '.join(names).replace('_', '.')} {IS_REFUSED}")
 
 
 def _is_reshaped(key: int, preferred: int, version: int) -> bool:

@@ -37,9 +37,11 @@ from kbroker.wire.messages.sync_group import (
 )
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
-from .topic_requests import assert_none
+from .topic_requests import assert_none, is_ready
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from kbroker.compat.raw import RawClient
 
 RETRIABLE = {
@@ -52,11 +54,13 @@ RETRIABLE = {
 def coordinate(raw: RawClient, group: str) -> None:
     """Wait until the group's coordinator responds."""
     request = FindCoordinatorRequest(coordinator_keys=[group])
+
+    def signs() -> Iterator[bool]:
+        yield fetch_offsets(raw, group).error_code not in RETRIABLE
+
     read_until(
         lambda: raw.ask(request, Prefer(6), FindCoordinatorResponse).coordinators[0],
-        lambda found: (
-            not found.error_code and fetch_offsets(raw, group).error_code not in RETRIABLE
-        ),
+        lambda found: not found.error_code and is_ready(signs()),
     )
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat import apache
-from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.release import require, versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, describe, make_topic
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.served import Prefer
@@ -25,6 +25,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
+from kbroker.wire.messages.produce import ProduceRequest
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -91,6 +92,8 @@ def alter(
 
 
 def test_every_topic_config_has_its_value_type_and_source(raw: RawClient, topic: str) -> None:
+    # An older broker has other keys, which the scenarios compare one by one.
+    require(raw, ProduceRequest, versions(ProduceRequest)[-1])
     found = {config.name: config for config in ask(raw, topic).configs}
     values = {name: (config.value, TYPES[config.config_type - 1]) for name, config in found.items()}
     keys = {name: RELEASE.key("TOPIC", name) for name in RELEASE.keys("TOPIC")}
@@ -151,7 +154,7 @@ def test_describing_the_configs_of_an_unknown_topic_is_an_error(
 ) -> None:
     result = ask(raw, unique("absent"))
     assert_error(result.error_code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    assert ask(raw, "no/slash").error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
+    assert ask(raw, unique("no/slash")).error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
 
 
 @pytest.mark.item(27)

@@ -72,7 +72,7 @@ def test_an_unsupported_api_versions_version_gets_a_version_0_error_response(
 ) -> None:
     """The response lists the range of ApiVersions itself, and the connection stays open."""
     latest = raw.served[API_VERSIONS][-1]
-    for version in (latest + 1, 99, 32767):
+    for version in (max(latest, LATEST) + 1, 99, 32767):
         head = struct.pack(">hhih", API_VERSIONS, version, 77, 6) + b"compat\0"
         frame = raw.exchange(head + encode(NAMED, LATEST))
         assert struct.unpack_from(">i", frame) == (77,)

@@ -15,7 +15,7 @@ from kbroker.compat.behaviour.groups import (
     join_request,
     sync,
 )
-from kbroker.compat.behaviour.release import serves, versions
+from kbroker.compat.behaviour.release import require, serves, versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, make_topic
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import comes_to
@@ -71,6 +71,7 @@ def committed(raw: RawClient, group: str, topic: str) -> dict[int, tuple[int, st
 def test_offset_fetch_returns_the_committed_metadata_and_leader_epoch(
     raw: RawClient, group: str, topic: str, metadata: str
 ) -> None:
+    require(raw, OffsetFetchRequest, 5)
     assert_none(commit(raw, group, topic, 42, metadata=metadata, leader_epoch=0))
     assert committed(raw, group, topic) == {
         0: (42, metadata, 0),
@@ -102,13 +103,14 @@ def test_every_offset_commit_version_stores_the_offset(
 def test_every_single_group_offset_fetch_version_returns_the_committed_offset(
     raw: RawClient, group: str, topic: str, version: int
 ) -> None:
-    assert_none(commit(raw, group, topic, 9, metadata="m", leader_epoch=0))
+    committed_epoch = 0 if serves(raw, OffsetCommitRequest, 6) else -1
+    assert_none(commit(raw, group, topic, 9, metadata="m", leader_epoch=committed_epoch))
     wanted = OffsetFetchRequestTopic(name=topic, partition_indexes=[0, 1])
     request = OffsetFetchRequest(group_id=group, topics=[wanted])
     response = raw.ask(request, version, OffsetFetchResponse)
     assert_none(response.error_code)
     (found,) = response.topics
-    epoch = 0 if version >= 5 else -1
+    epoch = committed_epoch if version >= 5 else -1
     assert [
         (p.committed_offset, p.metadata, p.committed_leader_epoch) for p in found.partitions
     ] == [(9, "m", epoch), (-1, "", -1)]

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.compat.behaviour.release import versions
+from kbroker.compat.behaviour.release import require, serves, versions
 from kbroker.compat.behaviour.topic_requests import (
     assert_error,
     assert_none,
@@ -51,6 +51,7 @@ from kbroker.wire.messages.metadata import (
     MetadataRequestTopic,
     MetadataResponse,
 )
+from kbroker.wire.messages.produce import ProduceRequest
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -96,22 +97,24 @@ def delete(raw: RawClient, *topics: DeleteTopicState) -> list[tuple[str | None, 
 def test_valid_topics_are_created_although_others_in_the_request_are_refused(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
+    require(raw, CreateTopicsRequest, 5)
     good, also = unique("good"), unique("also")
     make_topic(raw, also)
-    twice = unique("twice")
+    twice, slash, zero, many, none, conf, value = map(
+        unique, ("twice", "no/slash", "zero", "many", "none", "conf", "value")
+    )
+    long = unique("long").ljust(250, "x")
     found = create(
         raw,
         new_topic(good, 3, 1, retention_ms="1234"),
         new_topic(also),
-        new_topic("no/slash"),
-        new_topic(""),
-        new_topic("."),
-        new_topic("x" * 250),
-        new_topic("zero", 0),
-        new_topic("many", 1, 2),
-        new_topic("none", 1, 0),
-        new_topic("conf", 1, 1, no_such_key="1"),
-        new_topic("value", 1, 1, retention_ms="soon"),
+        new_topic(slash),
+        new_topic(long),
+        new_topic(zero, 0),
+        new_topic(many, 1, 2),
+        new_topic(none, 1, 0),
+        new_topic(conf, 1, 1, no_such_key="1"),
+        new_topic(value, 1, 1, retention_ms="soon"),
         new_topic(twice),
         new_topic(twice),
     )
@@ -119,39 +122,47 @@ def test_valid_topics_are_created_although_others_in_the_request_are_refused(
     assert errors == {
         good: "NONE",
         also: "TOPIC_ALREADY_EXISTS",
-        "no/slash": "INVALID_TOPIC_EXCEPTION",
-        "": "INVALID_TOPIC_EXCEPTION",
-        ".": "INVALID_TOPIC_EXCEPTION",
-        "x" * 250: "INVALID_TOPIC_EXCEPTION",
-        "zero": "INVALID_PARTITIONS",
-        "many": "INVALID_REPLICATION_FACTOR",
-        "none": "INVALID_REPLICATION_FACTOR",
-        "conf": "INVALID_CONFIG",
-        "value": "INVALID_CONFIG",
+        slash: "INVALID_TOPIC_EXCEPTION",
+        long: "INVALID_TOPIC_EXCEPTION",
+        zero: "INVALID_PARTITIONS",
+        many: "INVALID_REPLICATION_FACTOR",
+        none: "INVALID_REPLICATION_FACTOR",
+        conf: "INVALID_CONFIG",
+        value: "INVALID_CONFIG",
         twice: "INVALID_REQUEST",
     }
     for name, one in found.items():
         assert bool(one.error_message) == (name != good), name
     assert (found[good].num_partitions, found[good].replication_factor) == (3, 1)
-    assert found[good].topic_id != ZERO_UUID
+    assert any(found[good].topic_id) == serves(raw, CreateTopicsRequest, 7)
     configs = {config.name: config for config in found[good].configs or ()}
     assert configs["retention.ms"].value == "1234"
     assert configs["retention.ms"].config_source == 1
     assert configs["cleanup.policy"].value == "delete"
-    assert len(configs) >= 30
+    if serves(raw, ProduceRequest, 11):  # older brokers have fewer configs
+        assert len(configs) >= 30
+
+
+def test_an_empty_name_and_a_period_are_no_topic_names(raw: RawClient) -> None:
+    found = create(raw, new_topic("", 1, 1), new_topic(".", 1, 1))
+    errors = {name: (one.error_code, bool(one.error_message)) for name, one in found.items()}
+    assert errors == dict.fromkeys(("", "."), (ErrorCode.INVALID_TOPIC_EXCEPTION, True))
 
 
 def test_partitions_and_replication_factor_of_minus_one_use_the_broker_defaults(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
+    require(raw, CreateTopicsRequest, 5)
     (one,) = create(raw, new_topic(unique("default"))).values()
     assert (one.error_code, one.num_partitions, one.replication_factor) == (0, 1, 1)
 
 
 def test_validate_only_creates_nothing(raw: RawClient, unique: Callable[[str], str]) -> None:
     name = unique("validated")
-    (one,) = create(raw, new_topic(name, 4), validate_only=True).values()
-    assert (one.error_code, one.num_partitions) == (0, 4)
+    (one,) = create(raw, new_topic(name, 4, 1), validate_only=True).values()
+    if serves(raw, CreateTopicsRequest, 5):
+        assert (one.error_code, one.num_partitions) == (0, 4)
+    assert_none(one.error_code)
     assert describe(raw, name).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
@@ -265,7 +276,8 @@ def test_a_recreated_topic_has_a_new_id_and_no_records(
         ids.append(make_topic(raw, name))
         assert produce(raw, name, batch(b"v")).base_offset == 0
         assert delete(raw, DeleteTopicState(name=name))[0][2] == 0
-    assert len(set(ids)) == 3
+    if serves(raw, MetadataRequest, 10):
+        assert len(set(ids)) == 3
 
 
 @pytest.mark.parametrize("version", versions(DeleteTopicsRequest))
@@ -296,7 +308,7 @@ def test_metadata_auto_creates_a_requested_topic_with_a_valid_name(
     }
     assert first.error_code in allowed
     comes_to(lambda: describe(raw, name).error_code, ErrorCode.NONE)
-    bad = request_for.metadata("no/slash")
+    bad = request_for.metadata(unique("no/slash"))
     answer = raw.ask(bad, Prefer(12), MetadataResponse).topics[0]
     assert_error(answer.error_code, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
@@ -335,6 +347,7 @@ def test_every_metadata_version_describes_the_requested_topics(
 def test_metadata_finds_a_topic_by_id_and_reports_an_unknown_id(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
+    require(raw, MetadataRequest, 12)
     name = unique("by-id")
     topic_id = make_topic(raw, name)
     request = MetadataRequest(

@@ -15,7 +15,7 @@ from kbroker.wire.frame import parse_response_header, request_header
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
     from kbroker.compat.brokers import Broker
 
@@ -27,7 +27,6 @@ ASKED: Mapping[int, Mapping[str, object]] = {
     ApiKey.FETCH: {},
     ApiKey.LIST_OFFSETS: {"replica_id": -1},
     ApiKey.METADATA: {"topics": []},
-    ApiKey.HEARTBEAT: {"group_id": "compat-nobody"},
     ApiKey.DESCRIBE_GROUPS: {},
     ApiKey.LIST_GROUPS: {},
     ApiKey.API_VERSIONS: {"client_software_name": "compat", "client_software_version": "1"},
@@ -41,20 +40,23 @@ ASKED: Mapping[int, Mapping[str, object]] = {
 }
 
 
-def test_every_advertised_api_version_returns_a_well_formed_response(broker: Broker) -> None:
+def test_every_advertised_api_version_returns_a_well_formed_response(
+    broker: Broker, unique: Callable[[str], str]
+) -> None:
     """Each response is decoded to its last byte, all on one connection."""
     wrong = []
+    asked = {**ASKED, ApiKey.HEARTBEAT: {"group_id": unique("nobody")}}
     with RawClient(broker.host, broker.port) as raw:
         found = raw.ask(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys
     for one in found:
-        if one.api_key not in ASKED:
+        if one.api_key not in asked:
             continue
         api = API_TABLE[one.api_key]
         # Kafka too advertises versions of Produce that it refuses (KAFKA-18659).
         first = max(one.min_version, versions(api.request).start)
         for version in range(first, min(one.max_version, api.max_version) + 1):
             request = api.request()
-            for name, value in ASKED[one.api_key].items():
+            for name, value in asked[one.api_key].items():
                 setattr(request, name, value)
             header = request_header(one.api_key, version, 3, CLIENT_ID)
             with RawClient(broker.host, broker.port) as raw:

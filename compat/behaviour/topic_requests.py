@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts
 from kbroker.compat.placing import placed
-from kbroker.compat.served import Prefer, require_configs
+from kbroker.compat.served import BLIND_WAIT_S, NotServed, Prefer, require_configs
 from kbroker.storage.record.batch import HEADER, BatchHeader, Record, records
-from kbroker.wire.errors import ErrorCode
+from kbroker.wire.errors import ErrorCode, ProtocolError
 from kbroker.wire.messages.create_topics import (
     CreatableTopic,
     CreatableTopicConfig,
@@ -97,9 +97,18 @@ def await_leaders(
         attempt.result = found = describe(raw, name)
         is_it = topic_id in (None, found.topic_id) or not any(found.topic_id)
         if is_it and not found.error_code and len(found.partitions) == partitions:
-            answers = [list_offset(raw, name, LATEST, partition=p) for p in range(partitions)]
-            if not any(answer.error_code for answer in answers):
+            answers = (list_offset(raw, name, LATEST, partition=p) for p in range(partitions))
+            if is_ready(not answer.error_code for answer in answers):
                 return
+
+
+def is_ready(signs: Iterator[bool]) -> bool:
+    """Return whether all signs hold. If their API does not work, only its own tests show that."""
+    try:
+        return all(signs)
+    except (NotServed, ProtocolError):
+        time.sleep(BLIND_WAIT_S)
+        return True
 
 
 def describe(raw: RawClient, name: str) -> MetadataResponseTopic:

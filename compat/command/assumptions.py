@@ -16,6 +16,7 @@ from kbroker.compat import login
 from kbroker.compat.reports.results import Check, Field, Outcome
 from kbroker.config.topic import group_keys, topic_keys
 
+from .predating import Novelties, may_have_old_coordinator, without_predated
 from .target import DEFAULT_SOURCE
 
 if TYPE_CHECKING:
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 DISPOSABLE = "needs --disposable"
 ONE_BROKER = "assumes a cluster of one broker"
 AUTO_CREATION = "auto.create.topics.enable"
+PROTOCOLS = "group.coordinator.rebalance.protocols"
 UNAUTHORIZED = re.compile(
     r"\w+_AUTHORIZATION_FAILED|\w+AuthorizationFailed|\berror_code=(29|30|31|53)\b"
 )
@@ -45,6 +47,7 @@ STUCK_IN_THE_OLD_COORDINATOR = r"^groups\.unreadable"  # its groups cannot be de
 # These would wait in vain, so they do not start.
 NEED_AUTO_CREATION = r"^metadata\.auto_created|^behaviour\.topics/.*auto|created_by_the_first"
 NEED_DELETION = r"^deleted_topics|delete|made_again|come_and_go|that_change"
+NEED_THE_CONSUMER_PROTOCOL = r"^(behaviour\.)?consumer_|/ConsumerGroup"
 NEED_ONE_BROKER = (
     r"^(boundaries|consumer_|group|share_|static_|streams_|transactions|twice\.|twice_groups"
     r"|deleted_topics\.used|frames\.of_|metadata\.auto_created|topics\.made_again"
@@ -78,8 +81,9 @@ SEE_SETTINGS = {
     r"num\.partitions|default\.replication": r"CreateTopics|topics|auto_created|^streams_",
     r"log\.(?!retention\.check)|message\.max|min\.in|unclean": r"^(behaviour|clients)\..*config",
 }
+SEE_THE_FEATURES = r"^features\.|ApiVersions"
 SEE_FEATURES = {
-    "metadata.version": r"^features\.|ApiVersions",
+    "metadata.version": SEE_THE_FEATURES,
     "transaction.version": r"transaction|Txn|InitProducerId|ApiVersions",
     "group.version": r"consumer_|ConsumerGroup|ApiVersions",
     "share.version": r"share_|ApiVersions",
@@ -104,6 +108,7 @@ class Doubts:
         self._touched: set[str] = set()  # the names of configs whose descriptions may differ
         self._node_ids = list(plan.target.nodes) if plan.target else []
         self._is_refused = plan.target is not None and plan.target.refuses_us
+        self._novelties = plan.target and Novelties(find_release(plan.release), plan.target)
         if plan.target is None:
             return
         touched = _touched_settings(plan.target, recording)
@@ -123,7 +128,9 @@ class Doubts:
         )
 
     def reconsidered(self, check: Check) -> Check:
-        """Return the check without the differences that the broker's settings may explain."""
+        """Return the check without the differences that the broker's age or settings explain."""
+        if self._novelties:
+            check = without_predated(check, self._novelties.explaining)
         kept, reason = [], ""
         for one in check.differences:
             name = check.id if "/test_" in check.id else _step_name(check.id, one.step)
@@ -237,7 +244,7 @@ def _of_the_cluster(plan: RunPlan, target: Target, recording: Recording) -> Iter
 
     if not plan.is_disposable:
         yield Doubt(DISPOSABLE, CHANGING, prevents=True)
-        if find_release(plan.release).behaviour.has_old_group_coordinator:
+        if may_have_old_coordinator(find_release(plan.release), target):
             yield Doubt(DISPOSABLE, STUCK_IN_THE_OLD_COORDINATOR, prevents=True)
     yield Doubt("assumes that no share group has been used", SEE_THE_SHARE_TOPIC)
     if len(target.nodes) > 1:
@@ -246,6 +253,10 @@ def _of_the_cluster(plan: RunPlan, target: Target, recording: Recording) -> Iter
     if value(AUTO_CREATION) != "true":
         reason = f"needs {AUTO_CREATION}=true"
         yield Doubt(reason, NEED_AUTO_CREATION, prevents=value(AUTO_CREATION) is not None)
+    protocols = value(PROTOCOLS), find_release(plan.release).key("BROKER", PROTOCOLS).default
+    is_on, is_on_by_default = (one is None or "consumer" in one.lower() for one in protocols)
+    if is_on_by_default and not is_on:
+        yield Doubt(f"needs consumer in {PROTOCOLS}", NEED_THE_CONSUMER_PROTOCOL, prevents=True)
     if value("delete.topic.enable") == "false":
         yield Doubt("needs delete.topic.enable=true", NEED_DELETION, prevents=True)
     if str(target.node_id) != recording.settings.get("node.id", "1"):
@@ -254,7 +265,9 @@ def _of_the_cluster(plan: RunPlan, target: Target, recording: Recording) -> Iter
         yield Doubt("assumes a connection without a login", SEE_A_LOGIN)
     for name, level in _recorded_levels(recording).items():
         if target.features and target.features.get(name, 0) != level and name in SEE_FEATURES:
-            yield Doubt(f"assumes {name} at level {level}", SEE_FEATURES[name])
+            # A broker that predates a feature is judged by the versions that it has.
+            pattern = SEE_FEATURES[name] if name in target.features else SEE_THE_FEATURES
+            yield Doubt(f"assumes {name} at level {level}", pattern)
 
 
 def _recorded_levels(recording: Recording) -> dict[str, int]:

@@ -8,11 +8,14 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import path_below, unequal
+from kbroker.compat.differential.peer import names_version
 from kbroker.compat.reports.results import ORDER, Field
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from kbroker.compat.differential.peer import Entry
+    from kbroker.compat.reports.results import Difference
     from kbroker.compat.tree import Tree
 
 # The names that normalisation gives to generated values, numbered in order of appearance.
@@ -23,6 +26,37 @@ MEMBER_ID = re.compile(r'"member_id": "[^"]*-([0-9a-f]{16,})"')
 IDENTITY = ("topic", "topic_name", "topic_id", "name", "group_id", "partition_index", "partition")
 BROKER_FIELDS = ("broker_ids", "replicas", "broker_id", "replica_id")
 BROKER_RESOURCES = (4, 8)  # the types of a broker's configs and loggers
+# The versions from which an API responds otherwise, with a pattern for "PATH EXPECTED ACTUAL".
+CHANGES = {
+    "Produce": {7: "COMPRESSION_TYPE", 11: "ABORTABLE", 12: "TXN_STATE|ABORTABLE", 13: "TOPIC_ID"},
+    "Fetch": {10: "COMPRESSION_TYPE", 13: "TOPIC_ID"},
+    "ListOffsets": dict.fromkeys((7, 8, 9, 11), "UNSUPPORTED_VERSION"),
+    "Metadata": {12: "TOPIC_ID"},
+    "OffsetCommit": {9: "GROUP_ID_NOT_FOUND|UNSUPPORTED_VERSION", 10: "TOPIC_ID"},
+    "OffsetFetch": {2: "error_code", 10: "TOPIC_ID"},
+    "JoinGroup": {4: "MEMBER_ID_REQUIRED", 7: "protocol_name None"},
+    "SyncGroup": {5: "INCONSISTENT_GROUP_PROTOCOL"},
+    "LeaveGroup": {3: "error_code|members"},
+    "DescribeGroups": {6: "GROUP_ID_NOT_FOUND"},
+    "InitProducerId": {4: "PRODUCER_FENCED"},
+    "AddPartitionsToTxn": {2: "PRODUCER_FENCED"},
+    "AddOffsetsToTxn": {2: "PRODUCER_FENCED"},
+    "EndTxn": {2: "PRODUCER_FENCED"},
+    "TxnOffsetCommit": dict.fromkeys((4, 5, 6), "error_code"),
+    "ConsumerGroupHeartbeat": {1: "member_id|INVALID_REQUEST"},
+}
+
+
+def stands_in(step: Entry, difference: Difference | None) -> bool:
+    """Return whether a step that went out in another version can be judged by the recorded one."""
+    if names_version(step.step, step.version):
+        return False
+    older, newer = sorted((step.sent_version, step.version))
+    return not any(
+        older < since <= newer and re.search(pattern, f"{one.path} {one.expected} {one.actual}")
+        for since, pattern in CHANGES.get(step.api, {}).items()
+        for one in (difference.fields if difference else ())
+    )
 
 
 def renumbered(pairs: Iterable[tuple[Tree, Tree]]) -> Iterator[tuple[Tree, Tree]]:

@@ -35,6 +35,8 @@ UNSUPPORTED = re.compile(r"is not (served|advertised|finalized)|is refused")
 UNSUPPORTED_BY_CLIENTS = re.compile(r"_UNSUPPORTED_FEATURE|IncompatibleBrokerVersion")
 # Helpers that prepare a test. A failure in one says nothing about the test's subject.
 PREPARATIONS = {"make_topic", "create_topic", "coordinate", "prepared"}
+# Baselines name a failed statement, and have a preferred version as a plain number.
+PREFERRED = re.compile(r"Prefer\((\d+)[^()]*\)")
 TEXT_CHARACTERS_MAX = 2000
 
 
@@ -101,6 +103,7 @@ class Observer:
         helper = next((entry.name for entry in own if entry.name in PREPARATIONS), None)
         is_preparation = is_setup or helper is not None
         statements = [" ".join(str(entry.statement).split()) for entry in own]
+        statements = [PREFERRED.sub(r"\1", text) for text in statements]
         place = f"in {helper or own[-1].name}" if is_preparation else f"at {statements[0][:200]}"
         calls = (f"{entry.name}: {text}" for entry, text in zip(own, statements, strict=True))
         exchange: dict[str, Any] = {}

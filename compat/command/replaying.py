@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.peer import WITHHELD
 from kbroker.compat.differential.recording import read, recorded
-from kbroker.compat.differential.run import numbered
+from kbroker.compat.differential.run import by_name
 from kbroker.compat.differential.scenario_runner import askable, run_all
 from kbroker.compat.differential.scenarios import all_scenarios, secured_scenarios
 from kbroker.compat.reports.results import Outcome
@@ -17,6 +17,7 @@ from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 
 from .assumptions import DISPOSABLE, Doubts
 from .plan import DONE, UNANSWERED
+from .predating import as_recorded, earlier_releases, without_predated
 from .scenario_checks import INDEPENDENT, SECURED, first_unanswered, planned_checks, scenario_checks
 from .secured_checks import only_of_rights, secured_recordings, why_not_runnable
 from .slowness import outlasting_sessions
@@ -38,6 +39,8 @@ class Replays:
         self._recording = read(recorded(release))
         self._recording.scenarios |= secured_recordings(release)
         self.doubts = Doubts(plan, self._recording)
+        earlier = earlier_releases(release, plan.target.served if plan.target else {})
+        self._earlier = [read(recorded(one)) for one in earlier]
         self._chosen: list[tuple[Scenario, list[Check]]] = []
         for scenario in (*all_scenarios(), *secured_scenarios()):
             if (found := self._recording.scenarios.get(scenario.name)) and (
@@ -99,7 +102,7 @@ class Replays:
         """Judge the steps that were sent, and that the broker's settings do not decide."""
         assert self._plan.target is not None
         theirs = self._recording.scenarios[scenario.name]
-        recorded_steps, steps = numbered(theirs.transcript), numbered(observed.transcript)
+        recorded_steps, steps = by_name(theirs.transcript), by_name(observed.transcript)
         is_cut_short = observed.end.startswith("Unsafe")
         reasons: dict[tuple[str, int], str] = {}  # by API and version
         left_out = set()
@@ -112,9 +115,8 @@ class Replays:
             ):
                 continue
             reasons[entry.api, entry.version] = reason
-            left_out.add(key[:3])
-        # Steps that share a name are matched by their order, so they stay or go together.
-        kept = [entry for key, entry in steps.items() if key[:3] not in left_out]
+            left_out.add(key)
+        kept = [entry for key, entry in steps.items() if key not in left_out]
         theirs, observed = map(
             self.doubts.without_settings, (theirs, replace(observed, transcript=kept))
         )
@@ -134,4 +136,10 @@ class Replays:
             checks = [only_of_rights(check, self._plan.target) for check in checks]
             if not observed.end:
                 return checks  # the doubts would excuse every refusal, which is the subject here
+        for recording in self._earlier:
+            earlier = recording.scenarios.get(scenario.name)
+            if earlier and any(check.differences for check in checks):
+                earlier = self.doubts.without_settings(earlier)
+                why = as_recorded(recording.software, earlier, observed)
+                checks = [without_predated(check, why) for check in checks]
         return [self.doubts.reconsidered(check) for check in checks]

@@ -9,16 +9,17 @@ from itertools import compress, takewhile
 from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import ABSENT, CLOSED, FRAMES, NOTE, SILENT
-from kbroker.compat.differential.peer import NOT_SENT, Entry, NoAnswer, names_version
-from kbroker.compat.differential.run import KEYS, numbered, paired
+from kbroker.compat.differential.peer import Entry, NoAnswer, RepeatedStep
+from kbroker.compat.differential.run import KEYS, by_name, paired
 from kbroker.compat.reports.areas import area_of_api
+from kbroker.compat.reports.circumstances import error_codes
 from kbroker.compat.reports.history import READS, History
 from kbroker.compat.reports.results import Check, Difference, Exchange, Field, Outcome
-from kbroker.compat.served import NotServed
+from kbroker.compat.served import IS_REFUSED, NotServed
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import UnsupportedFieldError
 
-from .fairness import differing_fields, names_a_broker, renumbered
+from .fairness import differing_fields, names_a_broker, renumbered, stands_in
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -28,16 +29,11 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.scenarios import Scenario
     from kbroker.compat.tree import Tree
 
-    Key = tuple[str, str, int, int]
+    Key = tuple[str, str, int]
 
 # Scenarios that go through all APIs, and in which one API does not build on another.
 INDEPENDENT = re.compile(r"(boundaries|twice|frames)\.")
 SECURED = ("acls.", "logins.", "rights.", "topic_ids.")  # these need a login
-# Errors in place of which other versions of an API have another error, or none.
-DEPEND_ON_THE_VERSION = re.compile(
-    r"_TOPIC_ID|GROUP_ID_NOT_FOUND|MEMBER_ID_REQUIRED|PRODUCER_FENCED|TRANSACTION_ABORTABLE"
-    r"|UNSUPPORTED_(VERSION|COMPRESSION_TYPE)"
-)
 
 
 def planned_checks(name: str, recorded: Observations) -> list[Check]:
@@ -71,7 +67,7 @@ def scenario_checks(
     recorded = recording.scenarios[scenario.name]
     checks = {check.id: check for check in planned_checks(scenario.name, recorded)}
     offer = _Offer(recording.served, served)
-    theirs, ours = numbered(recorded.transcript), numbered(observed.transcript if observed else [])
+    theirs, ours = by_name(recorded.transcript), by_name(observed.transcript if observed else [])
     compared = paired(recorded, observed) if observed else {}
     differences = dict(_differences(ours, compared))
     differences |= _explained(differences, observed) if observed and differences else ()
@@ -86,11 +82,11 @@ def scenario_checks(
         scope = entry.api if is_independent else ""
         exemption = offer.lacks(entry.api, entry.version)
         step = ours.get(key)
-        if step and step.sent_as is not None and _stands_in(step, difference):
+        if step and step.sent_as is not None and stands_in(step, difference):
             exemption = ""
             replaced[check.id] = f"sent as v{step.sent_as}, since v{step.version} is not advertised"
-        if step and step.api == NOTE and step.answer == NOT_SENT:
-            exemption = "a version that it needs is not advertised"
+        unsent = step.why_not_sent if step else ""
+        exemption = exemption or unsent
         if exemption:
             check.outcome, check.reason = Outcome.NOT_SUPPORTED, exemption
         elif key not in compared:
@@ -107,8 +103,7 @@ def scenario_checks(
             check.differences.append(difference)
             continue
         check.not_compared.append(entry.step)
-        is_alike = key in compared and not (difference and _has_other_effect(difference))
-        if exemption and not is_alike and not READS.match(entry.api):
+        if exemption and _leaves_another_state(entry, step, difference):
             detours.setdefault(scope, exemption)
     for check in checks.values():
         if any(not difference.is_preparation for difference in check.differences):
@@ -175,6 +170,8 @@ def _why_not_reached(
     kind, _, text = observed.end.partition(": ")
     if kind == NotServed.__name__:
         return verdict(text.rpartition(" (")[0], "")
+    if kind == RepeatedStep.__name__:
+        return verdict("", f"the scenario took another course: {text}")
     if kind == UnsupportedFieldError.__name__:
         return verdict(f"needs a newer version of {text.partition('Request')[0]}", "")
     last = observed.latest or Entry("", "", 0, None, None)
@@ -201,12 +198,16 @@ def _why_not_reached(
     return verdict("", stopped or f"a preparation failed at {last.api or 'its start'}", failed)
 
 
-def _stands_in(step: Entry, difference: Difference | None) -> bool:
-    """Return whether a step that went out in another version can be judged by the recorded one."""
-    if names_version(step.step, step.version):
+def _leaves_another_state(theirs: Entry, ours: Entry | None, difference: Difference | None) -> bool:
+    """Return whether a step that is not judged may have had another effect than on Kafka."""
+    if theirs.api == NOTE or READS.match(theirs.api):
         return False
-    values = [(one.expected, one.actual) for one in difference.fields] if difference else []
-    return not DEPEND_ON_THE_VERSION.search(str(values))
+    if ours and not ours.why_not_sent:
+        return difference is not None and _has_other_effect(difference)
+    if ours and ours.why_not_sent.endswith(IS_REFUSED):  # no other step sees that topic
+        return False
+    codes = error_codes(theirs.answer)
+    return not codes or not codes.isdisjoint(("NONE", "MEMBER_ID_REQUIRED"))
 
 
 def _has_other_effect(difference: Difference) -> bool:
@@ -246,7 +247,7 @@ def _explained(
     history = History()
     parted: dict[str, set[str]] = {}  # what each such write changes, by its label
     previous: tuple[Exchange, ...] = ()
-    for key, entry in numbered(observed.history or observed.transcript).items():
+    for key, entry in by_name(observed.history or observed.transcript).items():
         if found := differences.get(key):
             # A derived value has no request, so the one that it comes from stands in.
             source = previous if entry.api == NOTE else ()

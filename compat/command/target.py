@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -9,10 +10,9 @@ from kbroker.compat import login
 from kbroker.compat.brokers import Address
 from kbroker.compat.differential.scenario_runner import Side
 from kbroker.compat.guard import BROKER, Guard
-from kbroker.compat.leftovers import NO_RIGHTS, ONE_LISTING, Asker, made_by
+from kbroker.compat.leftovers import FAILURES, NO_RIGHTS, Asker, made_by
 from kbroker.compat.raw import RawClient, Terms
 from kbroker.wire.api_keys import ApiKey
-from kbroker.wire.errors import ProtocolError
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from kbroker.wire.messages.list_groups import ListGroupsRequest
@@ -47,7 +47,7 @@ class Target:
     node_id: int
     nodes: dict[int, tuple[str, int]]
     served: Served
-    features: dict[str, int] = field(default_factory=dict)  # finalized levels
+    features: dict[str, int] = field(default_factory=dict)  # the level of each one that it supports
     # The value and source of each config, if the broker tells them.
     settings: dict[str, tuple[str | None, int]] = field(default_factory=dict)
     refuses_us: bool = False  # whether an authorizer withholds the configs
@@ -85,10 +85,7 @@ def survey(host: str, port: int, timeout_s: float) -> Target:
     RawClient.terms = Terms(Guard(""), login.chosen(), timeout_s)
     with Asker(host, port) as asker:
         everything = MetadataRequest(topics=None, allow_auto_topic_creation=True)
-        try:
-            cluster = asker.newest(everything)
-        except ProtocolError:  # the checks of that version will report it
-            cluster = asker.newest(everything, ONE_LISTING)
+        cluster = asker.listing(everything)
         nodes = {one.node_id: (one.host, one.port) for one in cluster.brokers}
         if not nodes:
             raise ValueError("its Metadata lists no broker")
@@ -107,22 +104,31 @@ def survey(host: str, port: int, timeout_s: float) -> Target:
         topics = [one for one in cluster.topics if not one.is_internal]
         target.foreign_topic_ids = frozenset(t.topic_id for t in cluster.topics if any(t.topic_id))
         target.foreign_names = frozenset(one.name for one in topics if one.name)
-        _ask_for_details(asker, target)
+    for ask in (_ask_for_features, _ask_for_groups, _ask_for_settings):
+        # The run can do without any of these, and the checks of that API report the failure.
+        with suppress(*FAILURES), Asker(host, port) as asker:
+            ask(asker, target)
     return target
 
 
-def _ask_for_details(asker: Asker, target: Target) -> None:
+def _ask_for_features(asker: Asker, target: Target) -> None:
     if asker.version(ApiVersionsRequest) >= FIRST_WITH_FEATURES:
         request = ApiVersionsRequest(client_software_name="compat", client_software_version="1")
-        features = asker.newest(request, FIRST_WITH_FEATURES).finalized_features
-        target.features = {one.name: one.max_version_level for one in features}
-    if asker.version(ListGroupsRequest) >= 0:
-        target.foreign_names |= {one.group_id for one in asker.newest(ListGroupsRequest()).groups}
+        found = asker.newest(request, FIRST_WITH_FEATURES + 1)  # which also lists those at level 0
+        target.features = {one.name: 0 for one in found.supported_features}
+        target.features |= {one.name: one.max_version_level for one in found.finalized_features}
+
+
+def _ask_for_groups(asker: Asker, target: Target) -> None:
+    target.foreign_names |= {one.group_id for one in asker.listing(ListGroupsRequest()).groups}
+
+
+def _ask_for_settings(asker: Asker, target: Target) -> None:
     if asker.version(DescribeConfigsRequest) >= 1:
         resource = DescribeConfigsResource(
             resource_type=BROKER, resource_name=str(target.node_id), configuration_keys=None
         )
-        results = asker.newest(DescribeConfigsRequest(resources=[resource])).results
+        results = asker.listing(DescribeConfigsRequest(resources=[resource])).results
         target.refuses_us = any(one.error_code in NO_RIGHTS for one in results)
         configs = [config for one in results for config in one.configs]
         target.settings = {one.name: (one.value, one.config_source) for one in configs}

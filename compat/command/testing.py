@@ -17,6 +17,7 @@ from kbroker.compat.reports.results import Check, Outcome
 from kbroker.wire.api_keys import ApiKey
 
 from .plan import DONE, NEEDS_START, PLANNED
+from .predating import may_have_old_coordinator
 from .pytest_checks import Observer, planned_check
 from .slowness import TOO_SLOW, Position
 
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 
     from .assumptions import Doubts
     from .plan import Job, RunPlan
+    from .target import Target
 
 SUITE = Path(__file__).resolve().parents[1]
 # One call of a test, and the whole test, may take this many times --request-timeout.
@@ -107,7 +109,7 @@ class _Tests:
         jobs: tuple[list[Job], list[Job]] = [], []
         by_id = {planned_check(items[0].nodeid).id: items for items in batches.values()}
         for check_id in sorted(by_id, key=lambda one: not one.startswith(SLOW)):
-            is_early = starts_early(check_id, self._plan.release)
+            is_early = starts_early(check_id, self._plan.release, self._plan.target)
             jobs[is_early].append(partial(self._run_batch, by_id[check_id]))
         self._run(*jobs)
         return True
@@ -161,9 +163,9 @@ class _Tests:
             pytest.skip(reason)
 
 
-def starts_early(check_id: str, release: str) -> bool:
+def starts_early(check_id: str, release: str, target: Target | None = None) -> bool:
     """Return whether a test is slow, or must be over before any topic is deleted."""
-    if find_release(release).behaviour.has_old_group_coordinator:
+    if may_have_old_coordinator(find_release(release), target):
         return not check_id.startswith(DELETING_TOPICS)
     return check_id.startswith(SLOW)
 

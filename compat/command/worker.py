@@ -24,6 +24,7 @@ from kbroker.compat.raw import RawClient, Terms
 from kbroker.system.tuning import share_objects_with_forks
 
 from .plan import PLANNED
+from .predating import may_have_old_coordinator
 from .replaying import Replays
 
 if TYPE_CHECKING:
@@ -54,7 +55,7 @@ def main(folder: Path) -> None:
             return
         keeping, deleting, alone = replays.jobs()
         # When a topic is deleted, the old coordinator drops all empty groups without offsets.
-        drops_groups = release.behaviour.has_old_group_coordinator
+        drops_groups = may_have_old_coordinator(release, plan.target)
         if plan.is_stepwise:  # in search of a crash, the quick ones go first
             phases = [keeping, deleting, tests, early_tests]
         elif plan.is_disposable and drops_groups:

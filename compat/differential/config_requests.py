@@ -72,7 +72,7 @@ class Applied:
             self._peer.last(IncrementalAlterConfigsRequest),
             IncrementalAlterConfigsResponse,
         )
-        self._peer.until(
+        self._peer.wait(
             describe(TOPIC, self._topic, ["flush.messages"]),
             self._peer.last(DescribeConfigsRequest),
             DescribeConfigsResponse,

@@ -103,11 +103,11 @@ class Group:
         )
         self.peer.probe(step, request, self.version)
         self.peer.probe(step, DescribeGroupsRequest(groups=[self.id]), 5 + self.version)
-        for listing in (
-            ListGroupsRequest(types_filter=["Consumer"]),
-            ListGroupsRequest(states_filter=["assigning", "STABLE"]),
+        for name, listing in (
+            (step, ListGroupsRequest(types_filter=["Consumer"])),
+            (f"{step} #by-state", ListGroupsRequest(states_filter=["assigning", "STABLE"])),
         ):
-            self.peer.ask_own(step, listing, 5, ListGroupsResponse, "groups", "group_id")
+            self.peer.ask_own(name, listing, 5, ListGroupsResponse, "groups", "group_id")
 
 
 class Consumer:

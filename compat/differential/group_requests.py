@@ -179,7 +179,7 @@ def await_coordinator(peer: Peer, *groups: str) -> None:
             FindCoordinatorResponse,
             lambda answer: not answer.coordinators[0].error_code,
         )
-        peer.until(
+        peer.wait(
             OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=[])]),
             9,
             OffsetFetchResponse,
@@ -194,7 +194,7 @@ def await_group(peer: Peer, group: str) -> None:
     Apache Kafka answers a join before the new group's first record is committed, and describes and
     lists what is committed.
     """
-    peer.until(
+    peer.wait(
         DescribeGroupsRequest(groups=[group]),
         peer.last(DescribeGroupsRequest),
         DescribeGroupsResponse,

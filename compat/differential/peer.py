@@ -1,14 +1,14 @@
 """A scenario's view of one broker: it sends requests, and keeps the responses for comparison.
 
-A scenario's steps have names, and both runs of a scenario must take the same steps. A closed
-connection and silence are outcomes too.
+Both runs of a scenario must take the same steps, which are matched by name, API and version. No two
+steps may share all three. A closed connection and silence are outcomes too.
 """
 
 from __future__ import annotations
 
 import re
 import time
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -16,7 +16,7 @@ from kbroker.compat.compare import ANSWERED, CLOSED, FRAMES, GARBLED, NOTE, SILE
 from kbroker.compat.guard import Unsafe
 from kbroker.compat.kit.frames import request_frame
 from kbroker.compat.raw import ConnectionClosed, RawClient
-from kbroker.compat.served import NotServed, Prefer, fitted, nearest, restored
+from kbroker.compat.served import BLIND_WAIT_S, NotServed, Prefer, fitted, nearest, restored
 from kbroker.compat.tree import tree_of
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codec import decode, encode
@@ -24,7 +24,7 @@ from kbroker.wire.errors import ProtocolError, UnsupportedFieldError
 from kbroker.wire.frame import parse_response_header
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Iterator, Mapping
 
     from kbroker.compat.tree import Tree
     from kbroker.wire.message import Message
@@ -41,13 +41,17 @@ SHOWN_BYTES_MAX = 1 << 12  # of a frame
 CLIENT_ID = "differential"
 PREPARATION = "preparation"  # the step of a request that is not recorded
 WITHHELD = "withheld"  # the outcome of a request that the guard did not let out
-NOT_SENT = "not sent"  # the outcome of a request that no version of the broker can carry
+NOT_SENT = "not sent"  # starts the outcome of a request for which the broker lacks something
 # With its size: key 18, version 0, correlation id 1, no client id.
 API_VERSIONS_V0 = b"\0\0\0\x0a\0\x12\0\0\0\0\0\1\xff\xff"
 
 
 class NoAnswer(Exception):
     """The broker closed the connection or stayed silent where the scenario needs a response."""
+
+
+class RepeatedStep(Exception):
+    """A scenario gave two steps the same name, so one could be compared with the other."""
 
 
 @dataclass(frozen=True)
@@ -72,6 +76,11 @@ class Entry:
     @property
     def sent_version(self) -> int:
         return self.version if self.sent_as is None else self.sent_as
+
+    @property
+    def why_not_sent(self) -> str:
+        word, _, reason = self.answer.partition(": ") if isinstance(self.answer, str) else [""] * 3
+        return reason if word == NOT_SENT else ""
 
     @property
     def unheard(self) -> bool:
@@ -133,11 +142,14 @@ class Peer:
     served: Mapping[int, range] | None = field(default=None, kw_only=True)
     transcript: list[Entry] = field(default_factory=list)
     topic_ids: dict[str, str] = field(default_factory=dict)  # hex id: name, of topics it made
+    refused_topics: dict[str, NotServed] = field(default_factory=dict, kw_only=True)  # by name
     latest: Entry | None = None  # the last exchange, even if it was a preparation
     history: list[Entry] = field(default_factory=list)  # the transcript with the preparations
     _clients: dict[str, RawClient] = field(default_factory=dict)
     _correlation_id: int = 0
     _silences: int = 0
+    _label: str = ""
+    _taken: set[tuple[str, str, int]] = field(default_factory=set)
     _last_sent: dict[str, int] = field(default_factory=dict)  # correlation ids, by connection
     # For a connection that failed: the last request sent on it, and the outcome of all unread ones.
     _lost: dict[str, tuple[int, Tree]] = field(default_factory=dict)
@@ -145,6 +157,20 @@ class Peer:
     def name(self, text: str) -> str:
         """Return a topic or group name that only this scenario uses."""
         return f"{self.prefix}-{text}"
+
+    @contextmanager
+    def labelled(self, label: str) -> Iterator[None]:
+        """Add " #label" to the steps of this block, whose names other steps have too."""
+        outer = self._label
+        self._label += label and f" #{label}"
+        try:
+            yield
+        finally:
+            self._label = outer
+
+    def spanning(self, request: type[Message], *versions: int) -> list[int]:
+        """Return these versions and the newest shared one, each once."""
+        return list(dict.fromkeys((*versions, self.last(request))))
 
     def shared(self, request: type[Message], first: int = 0, last: int = 999) -> list[int]:
         """Return the versions from `first` to `last` that both brokers serve."""
@@ -250,6 +276,21 @@ class Peer:
             time.sleep(POLL_INTERVAL_S)
         return found
 
+    def wait(
+        self, request: Message, version: int, response: type[R], holds: Callable[[R], bool]
+    ) -> None:
+        """Wait like `until` for what the broker does in the background, if it can tell.
+
+        If it lacks this API or its response is unusable, only the checks of that API show it.
+        """
+        try:
+            self.until(request, version, response, holds)
+        except (NoAnswer, NotServed):
+            outcome = self.latest.answer if self.latest else None
+            if not str(outcome).startswith((CLOSED, GARBLED, NOT_SENT)):
+                raise
+            time.sleep(BLIND_WAIT_S)
+
     def send(
         self,
         step: str,
@@ -268,6 +309,9 @@ class Peer:
         # A step may send a version that no broker serves, to see what happens.
         is_replaceable = self.served is not None and version in self.versions.get(key, ())
         try:
+            for name, refusal in self.refused_topics.items():
+                if repr(name) in repr(request):
+                    raise refusal
             if is_replaceable or (step == PREPARATION and key in self.versions):
                 request, version = fitted(request, Prefer(version), self.served or self.versions)
                 pending.sent_as = None if version == pending.version else version
@@ -292,7 +336,11 @@ class Peer:
         answer: Tree
         message: Message | None = None
         if pending.refusal is not None:
-            answer = WITHHELD if isinstance(pending.refusal, Unsafe) else NOT_SENT
+            answer = (
+                WITHHELD
+                if isinstance(pending.refusal, Unsafe)
+                else f"{NOT_SENT}: {pending.refusal}"
+            )
             self._keep(pending.step, api.name, pending.version, pending.request, answer)
             return None
         last_lost, outcome = self._lost.get(pending.connection, (0, None))
@@ -389,8 +437,9 @@ class Peer:
     def note(self, step: str, answer: Tree) -> None:
         """Record a value that was derived from responses."""
         source = self.latest
-        is_replaced = source and source.sent_as is not None and names_version(step, source.version)
-        self._keep(step, NOTE, 0, None, NOT_SENT if is_replaced else answer)
+        if source and source.sent_as is not None and names_version(step, source.version):
+            answer = f"{NOT_SENT}: {source.api} v{source.version} is not advertised"
+        self._keep(step, NOTE, 0, None, answer)
 
     def drop(self, connection: str) -> None:
         """Close a connection; the next use of the name makes a new one."""
@@ -419,7 +468,11 @@ class Peer:
         is_brief: bool = False,
         sent_as: int | None = None,
     ) -> None:
-        step = step.replace(self.prefix, "@")
+        if step and step != PREPARATION:  # only named steps are compared
+            step = step.replace(self.prefix, "@") + self._label
+            if (step, api, version) in self._taken:
+                raise RepeatedStep(f"{api} v{version} has two steps named {step!r}")
+            self._taken.add((step, api, version))
         self.latest = Entry(step, api, version, request, answer, silence_expected, sent_as)
         self.transcript.append(self.latest)
         if step != PREPARATION or self.history[-1:] != [self.latest]:  # polls repeat themselves

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import UNHEARD, Difference, unequal
-from kbroker.compat.served import missing_fields
+from kbroker.compat.served import unshared_fields
 from kbroker.system.tuning import without_collection
 from kbroker.wire.api_keys import API_TABLE
 
@@ -173,13 +173,13 @@ def _shared(report: Report, left: Served, right: Served) -> Served:
 @without_collection()
 def _compare(run: Run, versions: Served, *, recorded: bool) -> None:
     report = run.report
-    by_name = {API_TABLE[key].name: served for key, served in versions.items()}
+    by_api = {API_TABLE[key].name: served for key, served in versions.items()}
     for name, right in run.right.items():
         left = run.left.get(name)
         if left is None:
             report.lacking += [f"{name}: {entry.step}" for entry in right.transcript]
             continue
-        _compare_scenario(report, name, left, right, by_name, recorded=recorded)
+        _compare_scenario(report, name, left, right, by_api, recorded=recorded)
 
 
 def _compare_scenario(
@@ -192,13 +192,13 @@ def _compare_scenario(
     recorded: bool,
 ) -> None:
     """Compare two transcripts. Steps are matched by name, since a recording may lack some."""
-    numbered_left, numbered_right = numbered(left.transcript), numbered(right.transcript)
+    named_left, named_right = by_name(left.transcript), by_name(right.transcript)
     common = paired(left, right)
-    rights = [numbered_right[key] for key in common]
+    rights = [named_right[key] for key in common]
     report.scenarios[name] = len(common)
     compared: dict[tuple[int, int], list[tuple[str, Tree, Tree]]] = {}  # most pairs recur
     for key, (first, second) in common.items():
-        one, other = numbered_left[key], numbered_right[key]
+        one, other = named_left[key], named_right[key]
         report.asked[one.api, one.version] += 1
         if (fields := compared.get((id(first), id(second)))) is None:
             fields = compared[id(first), id(second)] = list(unequal(first, second))
@@ -209,8 +209,8 @@ def _compare_scenario(
             report.partings.append(
                 _parting(name, one, (one.request, other.request), (first, second), fields)
             )
-    missed = [entry for key, entry in numbered_left.items() if key not in numbered_right]
-    added = [entry for key, entry in numbered_right.items() if key not in numbered_left]
+    missed = [entry for key, entry in named_left.items() if key not in named_right]
+    added = [entry for key, entry in named_right.items() if key not in named_left]
     if recorded:
         report.lacking += [f"{name}: {entry.step}" for entry in added]
         absent = [e for e in missed if e.version not in versions.get(e.api, ())]
@@ -232,37 +232,36 @@ def _compare_scenario(
 
 def paired(
     left: Observations, right: Observations
-) -> dict[tuple[str, str, int, int], tuple[Tree, Tree]]:
-    """Return both normalised responses of each step that both sides took, by its `numbered` key."""
-    lefts, rights = numbered(left.transcript), numbered(right.transcript)
+) -> dict[tuple[str, str, int], tuple[Tree, Tree]]:
+    """Return both normalised responses of each step that both sides took, by its `by_name` key."""
+    lefts, rights = by_name(left.transcript), by_name(right.transcript)
     common = [key for key in rights if key in lefts]
-    firsts = normalised([_as_sent(lefts[key], rights[key]) for key in common], left.names)
-    seconds = normalised([_as_sent(rights[key], rights[key]) for key in common], right.names)
+    pairs = [_comparable(lefts[key], rights[key]) for key in common]
+    firsts = normalised([one for one, _ in pairs], left.names)
+    seconds = normalised([other for _, other in pairs], right.names)
     return dict(zip(common, zip(firsts, seconds, strict=True), strict=True))
 
 
-def _as_sent(entry: Entry, sent: Entry) -> Entry:
-    """Return a step without the response fields that the version of `sent` lacks."""
-    if sent.sent_as is None:
-        return entry
-    missing = missing_fields(KEYS[sent.api], sent.version, sent.sent_as)
+def _comparable(one: Entry, other: Entry) -> tuple[Entry, Entry]:
+    """Return two outcomes of a step with only the fields that all their versions have."""
+    versions = {one.version, one.sent_version, other.sent_version}
+    if len(versions) == 1:
+        return one, other
+    missing = unshared_fields(KEYS[one.api], versions)
 
     def kept(tree: Tree) -> Tree:
         if isinstance(tree, dict):
             return {name: kept(one) for name, one in tree.items() if name not in missing}
         return [kept(one) for one in tree] if isinstance(tree, list) else tree
 
-    return replace(entry, answer=kept(entry.answer))
+    return replace(one, answer=kept(one.answer)), replace(other, answer=kept(other.answer))
 
 
-def numbered(transcript: Sequence[Entry]) -> dict[tuple[str, str, int, int], Entry]:
-    """Index steps by name, API and version, and number the repeated ones."""
-    seen: Counter[tuple[str, str, int]] = Counter()
-    found = {}
+def by_name(transcript: Sequence[Entry]) -> dict[tuple[str, str, int], Entry]:
+    """Index steps by name, API and version. In an old recording, the first of a name counts."""
+    found: dict[tuple[str, str, int], Entry] = {}
     for entry in transcript:
-        key = entry.step, entry.api, entry.version
-        found[*key, seen[key]] = entry
-        seen[key] += 1
+        found.setdefault((entry.step, entry.api, entry.version), entry)
     return found
 
 

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any
 from kbroker.compat.kit import batches, request_for
 from kbroker.compat.kit.producers import ProducerState
 from kbroker.compat.placing import placed
-from kbroker.compat.served import require_configs
+from kbroker.compat.raw import RawClient
+from kbroker.compat.served import NotServed, require_configs
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_topics import (
@@ -61,9 +62,14 @@ class Topic:
 def make_topic(peer: Peer, text: str, partitions: int = 1, **config: str) -> Topic:
     """Create a topic and wait until it can be used. Config keys have _ for dots."""
     name = peer.name(text)
-    create_topic(
-        peer, CreatableTopic(name=name, num_partitions=partitions, replication_factor=1), config
-    )
+    topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=1)
+    try:
+        create_topic(peer, topic, config)
+    except NotServed as error:
+        if not config or RawClient.terms is None:
+            raise
+        peer.refused_topics[name] = error  # the steps with other topics can still be judged
+        return Topic(name, NO_SUCH_ID, partitions)
     return usable(peer, name, partitions)
 
 
@@ -94,7 +100,7 @@ def usable(peer: Peer, name: str, partitions: int) -> Topic:
         ),
     ).topics[0]
     asked = [ListOffsetsPartition(partition_index=i, timestamp=LATEST) for i in range(partitions)]
-    peer.until(
+    peer.wait(
         ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=name, partitions=asked)]),
         peer.last(ListOffsetsRequest),
         ListOffsetsResponse,
@@ -127,7 +133,7 @@ def await_end(peer: Peer, name: str) -> None:
         MetadataResponse,
         lambda answer: answer.topics[0].error_code == gone,
     )
-    peer.until(
+    peer.wait(
         request_for.list_offset(name, LATEST),
         peer.last(ListOffsetsRequest),
         ListOffsetsResponse,

@@ -80,6 +80,9 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
     if check_id.startswith("logins.") and difference.fields:
         return [(_before_the_login(difference), field) for field in difference.fields]
     found = _causes(check_id, difference)
+    changes = ", ".join(f"{one.expected} -> {one.actual}" for one in difference.fields)
+    if bug := lookup("known_bugs", f"{check_id}: {difference.step}: {changes}"):
+        found = [(replace(cause, why=f"{cause.why} {bug}"), field) for cause, field in found]
     if SECURED.match(check_id) and (served := [p for p in found if _lets_in(difference, p[0])]):
         why = "A client without the right, or without a valid login, can read or change data."
         title = f"{difference.api}: a request is served that Kafka forbids"

@@ -149,7 +149,8 @@ def topic_changes(peer: Peer) -> None:
         change(("retention.ms", APPEND, "5"))
         change(("retention.ms", SUBTRACT, "5"))
         change(("cleanup.policy", APPEND, "compact"))
-        change(("cleanup.policy", APPEND, "compact"))
+        with peer.labelled("again"):
+            change(("cleanup.policy", APPEND, "compact"))
         change(("cleanup.policy", SUBTRACT, "delete"))
         change(("cleanup.policy", SUBTRACT, "compact"))
         change(("cleanup.policy", SUBTRACT, "nothing"))

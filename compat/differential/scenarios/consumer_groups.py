@@ -63,11 +63,15 @@ def states(peer: Peer) -> None:
             group.look("assigning")
             group.settle("two", one, three)
             three.beat("joins again", **group.joining())
-            peer.probe("delete with members", DeleteGroupsRequest(groups_names=[group.id]), 2)
+            peer.probe(
+                f"delete with members #{group.label}",
+                DeleteGroupsRequest(groups_names=[group.id]),
+                2,
+            )
             one.leave()
             three.leave()
             group.look("emptied")
-            peer.probe("delete", DeleteGroupsRequest(groups_names=[group.id]), 2)
+            peer.probe(f"delete #{group.label}", DeleteGroupsRequest(groups_names=[group.id]), 2)
             group.look("deleted")
 
 
@@ -240,9 +244,10 @@ def offsets(peer: Peer) -> None:
     first = OffsetDeleteRequestTopic(name=topic.name, partitions=[OffsetDeleteRequestPartition()])
     for leaving in (one, two):
         leaving.leave()
-        peer.probe("delete", OffsetDeleteRequest(group_id=group.id, topics=[first]), 0)
-        peer.probe("by an admin", commit(group.id, [(topic.name, topic.id, {1: 5})]), 8)
-        peer.probe("what is left", fetch(8, group.id, None), 8)
+        with peer.labelled("empty" if leaving is two else ""):
+            peer.probe("delete", OffsetDeleteRequest(group_id=group.id, topics=[first]), 0)
+            peer.probe("by an admin", commit(group.id, [(topic.name, topic.id, {1: 5})]), 8)
+            peer.probe("what is left", fetch(8, group.id, None), 8)
 
 
 def _await_epoch(group: Group, epoch: int) -> None:

@@ -40,7 +40,7 @@ def use(peer: Peer, when: str, topic: Topic, group: str) -> None:
     for version in (3, 12, 13):
         request = produce_request(topic, batch(peer, b"x"), version=version)
         peer.probe(f"{when}: produce v{version}", request, version)
-    for version in (4, 12, 13, peer.last(FetchRequest)):
+    for version in peer.spanning(FetchRequest, 4, 12, 13):
         peer.probe(f"{when}: fetch v{version}", fetch(fetch_topic(topic, version, part())), version)
     for stamp in (-1, -2):
         request_offsets = offsets(topic.name, stamp)
@@ -88,7 +88,7 @@ def used(peer: Peer) -> None:
 @scenario(DeleteTopicsRequest, FetchRequest)
 def under_a_fetch(peer: Peer) -> None:
     """Delete a topic while a fetch waits for its records."""
-    for version in (4, 11, 12, 13, peer.last(FetchRequest)):
+    for version in peer.spanning(FetchRequest, 4, 11, 12, 13):
         stays, goes = make_topic(peer, f"stays-{version}"), make_topic(peer, f"goes-{version}")
         topics = [fetch_topic(goes, version, part()), fetch_topic(stays, version, part())]
         request = fetch(*topics, max_wait_ms=FETCH_WAIT_MS, min_bytes=1 << 20)

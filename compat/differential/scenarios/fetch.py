@@ -151,7 +151,7 @@ def wrong_topics(peer: Peer) -> None:
 @scenario(FetchRequest)
 def limits(peer: Peer) -> None:
     topic = filled(peer)
-    for version in (4, 7, NAMES_LAST, peer.last(FetchRequest)):
+    for version in peer.spanning(FetchRequest, 4, 7, NAMES_LAST):
         v = f"v{version} "
         for size in (0, 1, 61, 100, 2067, 2068, 2069, 4000, 4136, 4137, 10_000, -1, 2**31 - 1):
             request = fetch(fetch_topic(topic, version, part(2, max_bytes=size)))

@@ -131,7 +131,7 @@ def misused(peer: Peer) -> None:
 @scenario(FetchRequest, DeleteTopicsRequest, CreateTopicsRequest)
 def topics_come_and_go(peer: Peer) -> None:
     """Delete and recreate a topic of a session."""
-    for version in (NAMES_LAST, peer.last(FetchRequest)):
+    for version in peer.spanning(FetchRequest, NAMES_LAST):
         topic = make_topic(peer, f"again-{version}")
         fill(peer, topic, batch(peer, b"old", b"old"))
         session = Session(peer, version, "made", fetch_topic(topic, version, part(0, 2)))

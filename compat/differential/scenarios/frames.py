@@ -178,7 +178,8 @@ def headers(peer: Peer) -> None:
         served = peer.versions.get(key)
         if served is None and key in API_TABLE:
             continue  # one of the two serves it
-        for version in (0, -1, 99, 32767, *((served.start - 1, served.stop) if served else ())):
+        edges = (served.start - 1, served.stop) if served else ()
+        for version in dict.fromkeys((0, -1, 99, 32767, *edges)):
             if served is not None and version in served:
                 continue
             frame = struct.pack(">hhih", key, version, 7, -1) + b"\0" * 8

@@ -217,7 +217,7 @@ def unnamed(peer: Peer) -> None:
     await_coordinator(peer, "")
     version = peer.last(DeleteGroupsRequest)
     deletion = DeleteGroupsRequest(groups_names=[""])
-    for at in (*peer.shared(OffsetCommitRequest), 0):
+    for at in (*peer.shared(OffsetCommitRequest, first=1), 0):
         if at:
             here = [(topic.name, topic.id, {0: at})]
             peer.probe(f"v{at} committed", commit("", here), at)

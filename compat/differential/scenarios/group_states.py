@@ -89,7 +89,7 @@ def completing(peer: Peer, one: Member, two: Member) -> None:
 def stable(peer: Peer, one: Member, two: Member) -> None:
     completing(peer, one, two)
     waits = two.start_sync()
-    one.sync({one.id: b"first", two.id: b"second"})
+    one.sync({one.id: b"first", two.id: b"second"}, "syncs #with-two")
     waits.outcome()
 
 

@@ -72,7 +72,7 @@ def listed(peer: Peer) -> None:
     for version in peer.shared(ListOffsetsRequest):
         v = f"v{version} "
         for stamp in stamps if version in (1, peer.last(ListOffsetsRequest)) else stamps[3:6]:
-            label = stamp - base if 0 < stamp < 2**62 and stamp > 1 else stamp
+            label = f"{stamp - base} #from-first" if 1 < stamp < 2**62 else stamp
             peer.probe(f"{v}time {label}", offsets(topic.name, stamp), version)
         for stamp in range(-8, 0):
             for partition in (0, 1, 2):

@@ -151,7 +151,7 @@ def codecs(peer: Peer) -> None:
     for config in ("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"):
         topic = make_topic(peer, f"to-{config}", compression_type=config)
         for codec in Codec:
-            for version in (3, 6, 7, peer.last(ProduceRequest)):
+            for version in peer.spanning(ProduceRequest, 3, 6, 7):
                 values = [b"value %d " % i * 20 for i in range(20)]
                 records = batch(peer, *values, codec=codec)
                 request = produce_request(topic, records, version=version)

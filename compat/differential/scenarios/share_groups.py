@@ -64,7 +64,7 @@ def members(peer: Peer) -> None:
     group.probe("as a classic group", DescribeGroupsRequest(groups=[group.id]), 6)
     group.probe("commit", commit(group.id, [(group.topic.name, group.topic.id, {0: 1})]), 9)
     group.probe("committed", fetch(8, group.id, None), 8)
-    group.probe("committed", fetch(8, group.id, [(group.topic, [0])]), 8)
+    group.probe("committed #one", fetch(8, group.id, [(group.topic, [0])]), 8)
     group.probe("delete commits", OffsetDeleteRequest(group_id=group.id), 0)
     group.alter("with members", {0: 0})
     group.delete_offsets("with members", group.topic.name)
@@ -72,7 +72,8 @@ def members(peer: Peer) -> None:
     group.beat("leaves", "one", -1)
     group.look("emptied")
     group.probe("delete", DeleteGroupsRequest(groups_names=[group.id]), 2)
-    group.probe("commit", commit(group.id, [(group.topic.name, group.topic.id, {0: 1})]), 9)
+    with peer.labelled("deleted"):
+        group.probe("commit", commit(group.id, [(group.topic.name, group.topic.id, {0: 1})]), 9)
     group.beat("joins a classic group", "one")
     group.look("classic")
     group.alter("classic", {0: 0})
@@ -163,8 +164,9 @@ def coordinator(peer: Peer) -> None:
         send(step, SUMMARY)
     send("negative epochs", WRITE, leader_epoch=-1, state_epoch=-1)
     send("again", INITIALIZE, state_epoch=3, start_offset=-1)
-    for api in (READ, SUMMARY, DELETE, SUMMARY):
+    for api in (READ, SUMMARY, DELETE):
         send("after the reset", api)
+    send("after the reset #deleted", SUMMARY)
 
 
 @scenario(ShareGroupHeartbeatRequest)

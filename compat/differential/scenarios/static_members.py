@@ -37,7 +37,7 @@ def formed(peer: Peer, group: str) -> tuple[Member, Member]:
     one.joined(one.start_join("joins with two"))
     two.joined(second)
     waits = two.start_sync()
-    one.sync({one.id: b"1", two.id: b"2"})
+    one.sync({one.id: b"1", two.id: b"2"}, "syncs #with-two")
     waits.outcome()
     return one, two
 
@@ -65,7 +65,7 @@ def followers(peer: Peer) -> None:
         peer.probe(f"beat: {step}", beat, version)
         joining = join(group, member_id, instance=instance)
         if step not in ("new id", "new id, no instance"):
-            for at in (5, peer.last(JoinGroupRequest)):
+            for at in peer.spanning(JoinGroupRequest, 5):
                 peer.probe(f"join v{at}: {step}", joining, at)
         syncing = sync(group, member_id, two.generation, instance=instance)
         peer.probe(f"sync: {step}", syncing, peer.last(SyncGroupRequest))
@@ -86,9 +86,10 @@ def followers(peer: Peer) -> None:
 @scenario(JoinGroupRequest, SyncGroupRequest, HeartbeatRequest)
 def leaders(peer: Peer) -> None:
     """Restart the leader, at the versions whose responses differ (KIP-814)."""
-    for version in (5, 8, peer.last(JoinGroupRequest)):
+    for version in peer.spanning(JoinGroupRequest, 5, 8):
         group = peer.name(f"leaders-{version}")
-        one, _ = formed(peer, group)
+        with peer.labelled(f"for-{version}"):
+            one, _ = formed(peer, group)
         one.id = ""
         one.version = version
         one.join(f"v{version} comes back")

@@ -204,7 +204,8 @@ def offsets(peer: Peer) -> None:
     first = offset_delete.OffsetDeleteRequestTopic(name=topic.name, partitions=partitions)
     for leaving in (one, two):
         leaving.leave()
-        peer.probe(
-            "delete", offset_delete.OffsetDeleteRequest(group_id=group.id, topics=[first]), 0
-        )
-        peer.probe("what is left", fetch(8, group.id, None), 8)
+        with peer.labelled("empty" if leaving is two else ""):
+            peer.probe(
+                "delete", offset_delete.OffsetDeleteRequest(group_id=group.id, topics=[first]), 0
+            )
+            peer.probe("what is left", fetch(8, group.id, None), 8)

@@ -251,7 +251,8 @@ def made_again(peer: Peer) -> None:
         peer.probe(f"{number} made", request, peer.last(CreateTopicsRequest))
         old_id = topic.id
         topic = usable(peer, topic.name, number + 1)
-        peer.note(f"{number} has another id", old_id != topic.id)
+        if any(old_id):  # an older broker has no ids
+            peer.note(f"{number} has another id", old_id != topic.id)
         peer.probe(f"{number} by name", by_name, version)
         peer.probe(f"{number} by its old id again", by_id, version)
 

@@ -191,7 +191,7 @@ def offsets(peer: Peer) -> None:
         await_coordinator(peer, group)
         peer.probe(v + "not added", commit_request(one, group, topic, {0: 3}), version)
         if version < ADDS_GROUP_SINCE:
-            peer.probe(v + "group added", one.add_group_request(group), 3)
+            peer.probe(v + "group added #to-commit", one.add_group_request(group), 3)
         for step, request in (
             ("committed", commit_request(one, group, topic, {0: 5, 1: 6})),
             ("missing partition", commit_request(one, group, topic, {0: 7, 9: 1})),

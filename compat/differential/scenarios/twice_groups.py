@@ -225,7 +225,8 @@ def groups(peer: Peer) -> None:
                     else DeleteGroupsRequest(groups_names=names)
                 )
                 peer.probe(f"v{version} {step}", request, version)
-                describe(peer, f"after v{version} {step}", one, two)
+                with peer.labelled("deletion" if kind is DeleteGroupsRequest else ""):
+                    describe(peer, f"after v{version} {step}", one, two)
     for version in peer.shared(FindCoordinatorRequest, first=4):
         for names in ([one, one], [one, two, one], ["", one, ""]):
             request_keys = FindCoordinatorRequest(coordinator_keys=names)

@@ -193,6 +193,22 @@ def test_offsets_are_committed_in_transactions_only_if_the_broker_verifies_them(
         )
 
 
+@pytest.mark.parametrize(
+    ("code", "has_ended", "passes"), [(0, False, True), (47, False, False), (0, True, False)]
+)
+def test_an_unverified_commit_passes_only_while_its_group_is_in_the_transaction(
+    code, has_ended, passes
+):
+    guard = Guard("-ar-", verifies_transactions=False)
+    names = {"group_id": "g-ar-", "transactional_id": "t-ar-"}
+    guard.check(frame("ADD_OFFSETS_TO_TXN", 3, **names))
+    screened(guard, "ADD_OFFSETS_TO_TXN", error_code=code)
+    if has_ended:
+        guard.check(frame("END_TXN", 3, transactional_id="t-ar-"))
+    with nullcontext() if passes else pytest.raises(Unsafe, match="hanging transaction"):
+        guard.check(frame("TXN_OFFSET_COMMIT", 3, **names))
+
+
 def test_a_foreign_topic_with_an_error_is_hidden_too():
     guard = Guard("-mark-", foreign_names=frozenset({FOREIGN}))
     topics = [{"name": name, "error_code": 5} for name in (FOREIGN, "a b")]

@@ -72,6 +72,20 @@ def test_a_version_that_is_not_advertised_is_not_supported_even_if_it_is_answere
     assert checks[1].reason == "Fetch v12 is not advertised"
 
 
+@pytest.mark.parametrize(
+    ("step", "fields", "outcome"),
+    [
+        ("write", {"base_offset": 1}, DIFFERENT),
+        ("v13 write", {"base_offset": 1}, NOT_SUPPORTED),
+        ("write", {"error_code": "UNSUPPORTED_COMPRESSION_TYPE"}, NOT_SUPPORTED),
+    ],
+)
+def test_another_version_is_judged_unless_the_step_depends_on_its_own(step, fields, outcome):
+    theirs = Entry(step, "Produce", 13, {}, WRITE.answer)
+    ours = Entry(step, "Produce", 13, {}, WRITE.answer | fields, sent_as=6)
+    assert outcomes(judged([theirs], [ours], served=KAFKA | {PRODUCE: range(3, 7)})) == [outcome]
+
+
 def test_a_version_that_kafka_does_not_advertise_either_is_compared():
     probe = Entry("too new", "Fetch", 99, "00", "closed")
     assert outcomes(judged([probe], [Entry("too new", "Fetch", 99, "00", "answered")])) == [
@@ -219,7 +233,10 @@ def test_one_producer_id_too_many_does_not_make_all_later_ones_differ():
 
 def test_a_member_id_need_not_end_in_a_uuid():
     def steps(*ends):
-        return [Entry("join", "JoinGroup", 9, {}, {"member_id": f"c-{end}"}) for end in ends]
+        return [
+            Entry(f"{i}", "JoinGroup", 9, {}, {"member_id": f"c-{end}"})
+            for i, end in enumerate(ends)
+        ]
 
     uuid, one, other = "-".join("a" * n for n in (8, 4, 4, 4, 12)), "b" * 32, "c" * 32
     assert outcomes(judged(steps(uuid, uuid), steps(one, one))) == [EQUAL]

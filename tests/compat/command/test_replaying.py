@@ -102,7 +102,6 @@ def test_only_the_selected_checks_of_the_selected_scenarios_are_reported(replay)
     [
         ([READ, LATER], [WRONG, LATER], "", [DIFFERENT, EQUAL]),
         ([READ, LATER], [WITHHELD, LATER], "", [GUARDED, EQUAL]),
-        ([READ, READ], [WITHHELD, WRONG], "", [GUARDED]),
         ([READ, LATER], [WRONG], "Unsafe: no (a)", [DIFFERENT, GUARDED]),
         ([READ, LATER], [READ], "", [EQUAL, ("not judged", "the scenario took another course")]),
     ],

@@ -116,3 +116,13 @@ def test_features_and_settings_are_asked_for_only_in_versions_that_have_them(sur
 @pytest.mark.parametrize(("code", "is_refused"), [(0, False), (42, False), (29, True), (31, True)])
 def test_only_a_refusal_of_the_configs_shows_an_authorizer(survey, code, is_refused):
     assert survey({"DescribeConfigs": {"results": [{"error_code": code}]}}).refuses_us is is_refused
+
+
+@pytest.mark.parametrize("failure", [ProtocolError("malformed"), OSError("closed")])
+def test_a_failed_listing_costs_only_what_it_lists(survey, failure):
+    responses = {
+        "ListGroups": {"groups": [{"group_id": "readers"}]},
+        "DescribeConfigs": {"results": [{"configs": [{"name": "a"}]}]},
+    }
+    assert list(survey(responses | {"ListGroups": failure}).settings) == ["a"]
+    assert survey(responses | {"DescribeConfigs": failure}).foreign_names == {"readers"}

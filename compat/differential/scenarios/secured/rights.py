@@ -207,9 +207,9 @@ def _look_at_changes(peer: Peer, names: Names) -> None:
         ApiKey.DESCRIBE_TRANSACTIONS,
     ):
         request = API_TABLE[key].request
-        for each in table[key]:
+        for number, each in enumerate(table[key]):
             peer.probe(
-                f"afterwards {key.name}",
+                f"afterwards {key.name}" + (f" #{number}" if number else ""),
                 build(request, peer.last(request), each),
                 peer.last(request),
             )

@@ -1,0 +1,96 @@
+"""Apache Kafka is the control: no release and no ordinary setting may be blamed."""
+
+import re
+
+import pytest
+
+from kbroker.compat.behaviour.groups import commit, coordinate, join, join_request
+from kbroker.compat.behaviour.topic_requests import make_topic, produce
+from kbroker.compat.behaviour.transactions import TransactionalProducer
+from kbroker.compat.brokers import HOST, ApacheKafka
+from kbroker.compat.differential.recording import SETTINGS
+from kbroker.compat.differential.secured import (
+    AUTHORIZING,
+    BROKER_LOGIN,
+    PASSWORD,
+    USERS,
+    listener_port,
+    secured_broker,
+)
+from kbroker.compat.kit.batches import batch
+from kbroker.compat.raw import RawClient
+
+from .running import compat
+
+pytestmark = pytest.mark.full
+
+JUDGED = ("equal", "different")
+AREAS_OF_EVERY_RELEASE = {
+    *("protocol", "cluster", "topics", "configs", "produce", "fetch"),
+    *("groups", "offsets", "transactions", "security", "clients"),
+}
+LONG_MS = 900_000
+
+
+@pytest.fixture
+def start(request):
+    def started(broker):
+        request.addfinalizer(broker.wipe)
+        broker.start()
+        return broker
+
+    return started
+
+
+def assert_not_blamed(ended, known_bugs=()):
+    report = ended.report
+    assert (report["ended"], report["left_behind"]) == (None, [])
+    grave = [f for f in report["findings"] if f["severity"] in ("risks data", "breaks clients")]
+    named = [re.findall(r"KAFKA-\d+", one["why"]) or one["title"] for one in grave]
+    assert named == [[bug] for bug in known_bugs], ended.out
+    judged = [one for one in report["checks"] if one["outcome"] in JUDGED]
+    assert {one["area"] for one in judged} >= AREAS_OF_EVERY_RELEASE
+    tests = {one["id"].partition("[")[0] for one in judged if one["id"].startswith("behaviour.")}
+    assert len(tests) >= 150
+
+
+@pytest.mark.parametrize(("version", "known_bugs"), [("3.4.1", ["KAFKA-16310"]), ("3.9.1", [])])
+def test_an_older_release_is_blamed_only_for_its_known_bugs(start, tmp_path, version, known_bugs):
+    broker = start(ApacheKafka(tmp_path / "kafka", SETTINGS, version=version))
+    assert_not_blamed(compat(tmp_path, broker.bootstrap), known_bugs)
+
+
+@pytest.mark.parametrize(
+    ("key", "value"), [("auto.create.topics.enable", "false"), ("num.partitions", "3")]
+)
+def test_an_ordinary_setting_is_not_blamed(start, tmp_path, key, value):
+    broker = start(ApacheKafka(tmp_path / "kafka", SETTINGS | {key: value}))
+    assert_not_blamed(compat(tmp_path, broker.bootstrap))
+
+
+def test_a_listener_with_sasl_is_not_blamed(start, tmp_path):
+    broker = secured_broker(ApacheKafka, tmp_path / "kafka")
+    broker.settings = SETTINGS | {k: v for k, v in broker.settings.items() if k not in AUTHORIZING}
+    port = listener_port(start(broker).settings["listeners"], BROKER_LOGIN)
+    login = tmp_path / "client.properties"
+    login.write_text(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"
+        "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required "
+        f'username="{USERS[0]}" password="{PASSWORD}";\n'
+    )
+    assert_not_blamed(compat(tmp_path, f"{HOST}:{port}", "--command-config", login))
+
+
+def test_the_topics_groups_and_transactions_of_others_are_not_blamed(start, tmp_path):
+    broker = start(ApacheKafka(tmp_path / "kafka", SETTINGS))
+    with RawClient(broker.host, broker.port) as raw:
+        for name in ("orders", "t", "missing"):  # checks use the last two as names of nothing
+            make_topic(raw, name, 2, retention_ms=str(LONG_MS))
+            assert not produce(raw, name, batch(b"theirs")).error_code
+            coordinate(raw, name)
+            assert not commit(raw, name, name, 1)
+        assert not join(raw, join_request("orders", session_timeout_ms=LONG_MS)).error_code
+        producer = TransactionalProducer(raw, "billing", 1, LONG_MS)
+        assert not producer.send("orders", b"open").error_code
+        assert not producer.commit_offset("t", "orders", 1)
+    assert_not_blamed(compat(tmp_path, broker.bootstrap))
