@@ -47,7 +47,7 @@ NO_SEAMS: Final = {
     "_transaction_result": "is what an answer says of a transaction",
     "_Answer.add_missing": "hands over to those that catch what fails",
     "_struct_lists": "is a part of encoding the whole response",
-    "hash_map_order.<locals>.bucket": "is about the order of all",
+    "hash_map_key.<locals>.bucket": "is about the order of all",
     "string_hash": "is about the order of all",
     "topic_partition_hash": "is about the order of all",
 }
