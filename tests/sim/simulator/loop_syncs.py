@@ -35,7 +35,7 @@ MAY_SYNC = frozenset(
         "storage/log/recovery_point.py:Durability.sync_before_roll",
         # At most once in a leader epoch, if a roll comes before a thread has saved that epoch. A
         # coordinator, a marker and the quorum append in the step in which they decide.
-        "kbroker/broker/partitions/partition.py:Partition._roll_at_once",
+        "kbroker/broker/partitions/partition.py:Partition.append",
         "kbroker/broker/metadata_log/log.py:MetadataLog._append",
         # Once for a damaged file. After a clean stop, files are checked at their first use, in the
         # middle of a read or an append that needs them repaired.
