@@ -67,7 +67,9 @@ def parse_partition_dir(name: str) -> PartitionDir | None:
 
 def checked_name(name: str) -> str:
     """Return a name that stays within its directory on every system, or raise UnsafeName."""
-    if name in ("", ".", "..") or "/" in name or "\\" in name or "\0" in name:
+    is_only_dots = not name.strip(". ")  # Windows ignores spaces at the end
+    has_drive = name[1:2] == ":"
+    if is_only_dots or has_drive or "/" in name or "\\" in name or "\0" in name:
         raise UnsafeName(f"{name!r:.300} is not a plain file name")
     return name
 

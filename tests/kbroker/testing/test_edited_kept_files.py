@@ -166,6 +166,8 @@ def test_stored_configs_and_endpoints_choose_no_path_address_or_file_size(tmp_pa
     [
         ({"entries": ["1/../../a"]}, "not a plain file name"),
         ({"entries": ["1/0/..\\a"]}, "not a plain file name"),
+        ({"entries": ["1/0/C:a"]}, "not a plain file name"),
+        ({"entries": ["1/.. /a"]}, "not a plain file name"),
         ({"entries": [".lock"]}, "not part of a node's data"),
         ({"entries": ["1/0/a-0/b/c"]}, "not part of a node's data"),
         ({"compression": zipfile.ZIP_BZIP2}, "other than deflate"),

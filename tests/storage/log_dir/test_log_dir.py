@@ -421,7 +421,7 @@ def test_a_formatted_directory_with_new_parents_survives_a_power_loss():
     assert open_log_dir(disk, "/a/b/data", rng=Random(1), now_ms=NOW_MS).meta == META
 
 
-@pytest.mark.parametrize("topic", ["../t", "..\\t", "t\0"])
+@pytest.mark.parametrize("topic", ["../t", "..\\t", "t\0", "C:t"])
 def test_a_topic_that_is_a_path_gets_no_directory(topic: str) -> None:
     log_dir = start(new_disk())
     for open_one in (log_dir.open_log, log_dir.open_future):
