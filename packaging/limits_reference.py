@@ -164,6 +164,10 @@ def _http() -> dict[str, str]:
             "service's limit for one; others get 503"
         ),
         "open requests of one HTTP/2 connection": f"{connection.STREAMS_MAX:,}",
+        "memory for the open requests of all services, without bodies": (
+            f"about {connection_quota.REQUEST_MEMORY_BYTES_MAX >> 20} MiB; then an HTTP/2 "
+            f"connection that opens more than {connection.STREAMS_GUARANTEED} is closed"
+        ),
         "connections of all services": (
             f"{descriptors.HTTP_SHARE_MAX:.0%} of the limit on open files, and at most "
             f"{connection_quota.CONNECTIONS_MAX:,}; no more while the process uses over "

@@ -40,6 +40,9 @@ KEEP_ALIVE_S: Final = 120
 SEND_TIMEOUT_S: Final = 120
 # Java's client fails a call beyond this limit. It is above the service's, which responds with 503.
 STREAMS_MAX: Final = 2 * PENDING_MAX
+STREAMS_GUARANTEED: Final = 100  # a connection can have these even if the quota has no memory left
+_REQUEST_BYTES: Final = 14 << 10  # measured: the objects of h2, Hypercorn and a task
+_HEADER_BYTES: Final = 150  # the objects of one header
 _HTTP2_READ_BYTES_MAX: Final = 2048
 
 log = logging.getLogger("kbroker.web")
@@ -66,6 +69,13 @@ def _is_hypercorns(error: BaseException) -> bool:
     modules = [frame.f_globals.get("__name__", "") for frame, _ in walk_tb(error.__traceback__)]
     callers = (each for each in reversed(modules) if each.startswith(("hypercorn.", "kbroker.")))
     return next(callers, "").startswith("hypercorn.")
+
+
+def _memory_bytes(scope: Scope) -> int:
+    """Estimate the memory that an open request takes without its body."""
+    headers = sum(_HEADER_BYTES + len(name) + len(value) for name, value in scope["headers"])
+    target = 2 * len(scope["raw_path"]) + len(scope["query_string"])  # the path is also decoded
+    return _REQUEST_BYTES + headers + target + len(scope.get("method", ""))
 
 
 @cache
@@ -102,7 +112,8 @@ class _Connection(TCPServer):
         self._lifetime = trio.CancelScope()
         self._reading = trio.CancelScope()
         self._has_input_ended = False
-        self._http2_sends: list[trio.CancelScope] = []
+        self._is_closing_http2 = False
+        self._http2_sends: set[trio.CancelScope] = set()
 
     async def run(self) -> None:
         with self._quota.counted(self._lifetime), self._lifetime:
@@ -114,8 +125,18 @@ class _Connection(TCPServer):
             self._replace_priority_tree()
             await self._write(event.data)
         elif isinstance(event, Closed):
-            await super().protocol_send(event)
-            self._reading.cancel()  # it may be paused before a pipelined request
+            await self._close_streams()
+
+    async def _close_streams(self) -> None:
+        # Hypercorn visits all of HTTP/2's streams for each caller, and each stream can be one.
+        if self._is_closing_http2:
+            return await trio.lowlevel.checkpoint()
+        self._is_closing_http2 = isinstance(self.protocol.protocol, H2Protocol)
+        try:
+            await super().protocol_send(Closed())
+        finally:
+            self._is_closing_http2 = False
+        self._reading.cancel()  # it may be paused before a pipelined request
 
     def _replace_priority_tree(self) -> None:
         """Set the order of HTTP/2's responses. Its first frame is sent before it has a stream."""
@@ -132,7 +153,10 @@ class _Connection(TCPServer):
         except (trio.BrokenResourceError, trio.ClosedResourceError, trio.BusyResourceError):
             await self.protocol_send(Closed())  # a busy stream is being closed
         except trio.Cancelled:
-            await self.protocol.handle(Closed())  # or Hypercorn would begin a second response
+            protocol = self.protocol.protocol
+            is_closed = isinstance(protocol, H2Protocol) and protocol.closed
+            if not is_closed:
+                await protocol.handle(Closed())  # or Hypercorn would begin a second response
             raise
 
     async def _read_data(self) -> None:
@@ -176,12 +200,28 @@ class _Connection(TCPServer):
         self._lifetime.deadline = math.inf
         self._quota.mark_busy(self._lifetime)
         try:
-            with contained("an HTTP request"):
-                await self._app(scope, receive, send_in_time)
+            with (
+                contained("an HTTP request"),
+                self._quota.counted_request(_memory_bytes(scope)) as has_memory,
+            ):
+                if has_memory or self._requests <= STREAMS_GUARANTEED:
+                    await self._app(scope, receive, send_in_time)
+                else:
+                    await self._close_for_memory()
         finally:
             self._requests -= 1
             if self._requests == 0:
                 self._become_idle()
+
+    async def _close_for_memory(self) -> None:
+        """Close the connection, since even a 503 takes memory until the client has read it."""
+        if self._quota.log_once.is_news("memory"):
+            log.warning(
+                "closed an HTTP/2 connection with %d open requests, since the requests of all "
+                "clients take too much memory",
+                self._requests,
+            )
+        await self.protocol_send(Closed())
 
     async def _send_http1(self, send: Send, message: Message) -> None:
         if message["type"] == "http.response.start" and self._quota.has_waiting_clients():
@@ -198,7 +238,7 @@ class _Connection(TCPServer):
         if self._has_input_ended:
             return await trio.lowlevel.checkpoint()
         with trio.CancelScope() as sending:
-            self._http2_sends.append(sending)
+            self._http2_sends.add(sending)
             try:
                 await send(message)
             finally:

@@ -24,6 +24,9 @@ if TYPE_CHECKING:
 CONNECTIONS_MAX: Final = 16_384  # of all services together
 # Each service can always have this share of the quota, so that a busy broker responds to probes.
 GUARANTEED_SHARE: Final = 1 / 64
+# The memory for open requests of all services, without their bodies. `guards.py` limits those, but
+# does not count the requests that it refuses, and one HTTP/2 connection can have thousands.
+REQUEST_MEMORY_BYTES_MAX: Final = 256 << 20
 IDLE_MIN_S: Final = 2.0  # until then, a connection's next request is likely to be on its way
 RECHECK_S: Final = 0.1  # since nothing reports that logs or Kafka's clients have freed descriptors
 
@@ -40,6 +43,7 @@ def connections_max() -> int:
 @dataclass(slots=True, kw_only=True)
 class _AllServices:
     connections: int = 0
+    request_bytes: int = 0
     idle_since_s: dict[trio.CancelScope, float] = field(default_factory=dict)  # oldest first
     waiting_listeners: int = 0
     closed: trio.lowlevel.ParkingLot = field(default_factory=trio.lowlevel.ParkingLot)
@@ -79,6 +83,15 @@ class ConnectionQuota:
             self._all.connections -= 1
             self._all.idle_since_s.pop(connection, None)
             self._all.closed.unpark()
+
+    @contextmanager
+    def counted_request(self, memory_bytes: int) -> Iterator[bool]:
+        """Count a request's memory during the block. Yield True if it is within the limit."""
+        self._all.request_bytes += memory_bytes
+        try:
+            yield self._all.request_bytes <= REQUEST_MEMORY_BYTES_MAX
+        finally:
+            self._all.request_bytes -= memory_bytes
 
     def mark_idle(self, connection: trio.CancelScope) -> None:
         self._all.idle_since_s[connection] = trio.current_time()

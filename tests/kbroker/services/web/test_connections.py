@@ -2,7 +2,7 @@
 
 import random
 import socket
-from contextlib import closing
+from contextlib import AsyncExitStack, closing, suppress
 from urllib.parse import urlsplit
 
 import h2.connection
@@ -11,12 +11,14 @@ import h2.settings
 import pytest
 import trio
 import trio.testing
+from priority import TooManyStreamsError
 from starlette.responses import Response
 
 from kbroker.compat.kit.waiting import TIMEOUT_S, until_async
 from kbroker.services.web import connection_quota
-from kbroker.services.web.connection import KEEP_ALIVE_S, SEND_TIMEOUT_S
+from kbroker.services.web.connection import KEEP_ALIVE_S, SEND_TIMEOUT_S, STREAMS_GUARANTEED
 from kbroker.services.web.guards import PENDING_MAX, REQUESTS_MAX, Guarded
+from kbroker.services.web.send_order import RoundRobin
 from kbroker.services.web.server import WebServer
 
 from .odd_requests import SERVE, TOKENS, send_round
@@ -124,6 +126,53 @@ async def test_the_limit_on_pending_requests_holds_for_one_http2_connection(nurs
 
     assert statuses == [503] + [200] * pending_max
     assert state.remote_settings.max_concurrent_streams > PENDING_MAX
+
+
+async def test_open_requests_beyond_the_memory_limit_close_only_their_connection(
+    nursery, monkeypatch, caplog
+):
+    async def open_requests(count, padding=""):
+        """Return a new connection and its state, with requests whose bodies have not ended."""
+        state = h2.connection.H2Connection()
+        state.initiate_connection()
+        headers = {":method": "PUT", ":scheme": "http", ":authority": "localhost", ":path": "/"}
+        for _ in range(count):
+            padded = [*headers.items(), *[("x", padding)] * 10]
+            state.send_headers(state.get_next_available_stream_id(), padded)
+        state.end_stream(state.highest_outbound_stream_id)
+        return await send_request(nursery, Guarded(Response(), None), state.data_to_send()), state
+
+    async def is_last_served(client, state):
+        with suppress(trio.BrokenResourceError):
+            while received := await client.receive_some():
+                if h2.events.StreamEnded in map(type, state.receive_data(received)):
+                    return True
+        return False
+
+    monkeypatch.setattr(connection_quota, "REQUEST_MEMORY_BYTES_MAX", 3 << 20)
+    async with AsyncExitStack() as stack:
+        served = []
+        for arguments in [(150, "x" * 3000), (150,), (150,), (STREAMS_GUARANTEED,)]:
+            client, state = await open_requests(*arguments)
+            served.append(await is_last_served(await stack.enter_async_context(client), state))
+            await trio.testing.wait_all_tasks_blocked()
+
+    assert served == [False, True, False, True]
+    assert caplog.text.count("take too much memory") == len(caplog.messages) == 2
+
+
+def test_the_send_order_counts_only_open_streams():
+    order = RoundRobin(2)
+    for stream in (1, 3):
+        order.insert_stream(stream)
+        order.unblock(stream)
+    assert [next(order) for _ in range(3)] == [1, 3, 1]
+    with pytest.raises(TooManyStreamsError):
+        order.insert_stream(5)
+
+    order.remove_stream(3)
+    order.insert_stream(5)
+    assert next(order) == 1
 
 
 async def test_a_request_that_hypercorn_cannot_parse_is_logged_as_malformed(nursery, caplog):
