@@ -60,16 +60,20 @@ def match_patterns(config: ClientMetricsConfig) -> dict[str, Pattern]:
     Raises ConfigError unless every entry is PARAMETER=EXPRESSION and RE2 supports the expression.
     """
     # Imported here, since most brokers have no subscription.
-    from .parsers.java_patterns import InvalidPattern, compile_java
+    from .parsers.java_patterns import InvalidPattern, compile_java, parse
 
     found: dict[str, Pattern] = {}
-    for pattern in config.match:
+    last = {each.partition("=")[0].strip(): each for each in config.match}
+    for pattern in dict.fromkeys(config.match):
         parameter, _, expression = pattern.partition("=")
         is_known = parameter.strip() in _MATCH_PARAMETERS
         if not is_known or not expression or "=" in expression or "(?P<" in expression:
             raise ConfigError(f"Illegal client matching pattern: {pattern}")
         try:
-            found[parameter.strip()] = compile_java(expression.strip())
+            if pattern == last[parameter.strip()]:
+                found[parameter.strip()] = compile_java(expression.strip())
+            else:
+                parse(expression.strip())  # a later entry replaces it, and compiling is slow
         except PatternError as error:
             why = "" if isinstance(error, InvalidPattern) else f" ({error})"  # Kafka gives none
             raise ConfigError(f"Illegal client matching pattern: {pattern}{why}") from error

@@ -113,5 +113,5 @@ def test_a_generated_pattern_matches_replaces_and_splits_as_in_java_or_is_refuse
 
     assert differing == []
     assert accepted["java"] > 3000
-    assert accepted["re"] > 0.8 * accepted["java"]
-    assert accepted["re2"] > 0.55 * accepted["java"]
+    assert accepted["re"] > 0.84 * accepted["java"]
+    assert accepted["re2"] > 0.66 * accepted["java"]

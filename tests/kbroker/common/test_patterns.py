@@ -53,7 +53,17 @@ def test_an_expression_with_a_lone_surrogate_is_invalid():
 
 @pytest.mark.parametrize(
     "expression",
-    ["*", "a{99999999999}", "(?a)(?u)a", "${TOPIC}", "(?P<n>a)", "[a&&]", "[" * 5000, "(" * 5000],
+    [
+        "*",
+        "a{99999999999}",
+        "(?a)(?u)a",
+        "${TOPIC}",
+        "(?P<n>a)",
+        "[a&&]",
+        r"(a?){2}\1",
+        "[" * 5000,
+        "(" * 5000,
+    ],
     ids=lambda expression: expression[:15],
 )
 def test_settings_and_scripts_refuse_an_unusable_expression_with_their_own_error(expression):
@@ -89,6 +99,8 @@ def test_settings_and_scripts_refuse_an_unusable_expression_with_their_own_error
         (r"\p{Lu}\p{IsLatin}", "Éé", "éé"),
         (r"(?u)\w", "e", "é"),
         ("a.", "ab", "a\r"),
+        (r"([a-z]*\.?){2}", "a.b", "a.b.c"),
+        (".*(?<!(ab){2})", "ab", "abab"),
     ],
 )
 def test_the_pattern_of_a_script_matches_as_in_java(expression, matching, other):
@@ -105,6 +117,8 @@ def test_the_groups_of_a_header_separator_do_not_become_headers():
     "rule",
     [
         r"^CN=([\w-.]+).*/$1",
+        r"^(?:CN=([^,]*))?+.*/$1",
+        r"^(?:(?:CN=([^,]*))?(?:OU=\w+)?,?)*$/$1",
         r"^(?i)cn=([^,]+).*/$1",
         r"\QCN=\E([^,]+).*\z/$1",
         r"CN=\h*(?<all>a(?<n>p)\k<n>[^,]+).*/${all}",
@@ -115,16 +129,47 @@ def test_a_mapping_rule_in_javas_syntax_maps_as_in_kafka(rule):
 
 
 def test_a_group_that_may_capture_other_text_than_in_java_is_refused_only_if_it_is_used():
-    assert PrincipalRules("RULE:CN=(a)(b*)*/$1/").apply("CN=ab") == "a"
+    assert PrincipalRules("RULE:CN=(a)(b*?)*$/$1/").apply("CN=ab") == "a"
     with pytest.raises(ValueError, match="group 2 is not supported: it is in a repeated group"):
-        PrincipalRules("RULE:CN=(a)(b*)*/$2/")
+        PrincipalRules("RULE:CN=(a)(b*?)*$/$2/")
 
 
 @pytest.mark.parametrize(
     ("expression", "cause"),
-    [("a++a", "possessive"), (r"a$\s", "line break"), (r"\x{10ffff}" * 99, "too large")],
-    ids=["possessive", "end", "size"],
+    [
+        ("a++a", "possessive"),
+        ("a++a*a", "possessive"),
+        ("(a|ab)++c", "possessive"),
+        ("(|a)?+b", "possessive"),
+        ("(a+?)?+b", "possessive"),
+        (r"a$\s", "line break"),
+        (r"(?m)(^a\s)+", "line break"),
+        ("[a&&]", "without characters after it"),
+        ("(^|a){2}", "only in places"),
+        pytest.param(r"\x{10ffff}" * 99, "too large", id="sets"),
+        pytest.param("(" * 40 + "a" * 2000 + ")*" * 40, "too large", id="nesting"),
+    ],
 )
 def test_a_client_metrics_pattern_beyond_re2_is_refused_with_the_cause(expression, cause):
     with pytest.raises(ConfigError, match=cause):
         match_patterns(ClientMetricsConfig({"match": f"client_id={expression}"}))
+
+
+@pytest.mark.parametrize(
+    ("expression", "matching", "other"),
+    [
+        ("(?m)^app.*$", "app1", "\napp"),
+        ("(?m)^(?!test).*", "app", ""),
+        (r"app(?:-\d+)*+", "app-1-22", "app-"),
+        ("(eu-|us-)?+app", "eu-app", "eu-us-app"),
+        ("[a-z]++.*", "app1", "1"),
+        ("a{2}+a", "aaa", "aa"),
+        (r"(\d*\.?){3}", "3.9", "1.2.3.4"),
+        (r".*(?<!-\d+)", "app-", "app-12"),
+        ("(?>replaced),client_id=a", "a", "replaced"),
+    ],
+)
+def test_a_client_metrics_pattern_that_needs_no_backtracking_matches(expression, matching, other):
+    pattern = match_patterns(ClientMetricsConfig({"match": f"client_id={expression}"}))["client_id"]
+    assert pattern.matches(matching)
+    assert not pattern.matches(other)

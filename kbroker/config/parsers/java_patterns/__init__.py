@@ -6,6 +6,7 @@ An expression means what it does in Java, or is refused with the cause. `parser`
 
 from .backtracking import compile_trusted, replace_all, split
 from .linear import compile_java
+from .parser import parse
 from .scanner import InvalidPattern
 
-__all__ = ["InvalidPattern", "compile_java", "compile_trusted", "replace_all", "split"]
+__all__ = ["InvalidPattern", "compile_java", "compile_trusted", "parse", "replace_all", "split"]

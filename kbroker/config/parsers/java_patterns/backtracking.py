@@ -3,13 +3,27 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
+from itertools import dropwhile
 from typing import TYPE_CHECKING, Final, TypeGuard
 
 from kbroker.common.patterns import PatternError
 
 from .parser import parse
 from .sets import class_text
-from .tree import LOOKAROUND, Anchor, Group, Node, OneOf, Reference, Repeat, can_be_empty, walk
+from .tree import (
+    LOOKAROUND,
+    Anchor,
+    Group,
+    Node,
+    OneOf,
+    Reference,
+    Repeat,
+    can_be_empty,
+    has_no_choice,
+    is_always_optional,
+    walk,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
@@ -39,7 +53,7 @@ def compile_trusted(expression: str, used_groups: Collection[int] = ()) -> re.Pa
     referenced = {each.number for each in walk(root) if isinstance(each, Reference)}
     if max(referenced, default=0) > _REFERENCE_MAX:
         raise PatternError(f"a backreference beyond group {_REFERENCE_MAX} is not supported")
-    for number, place in _unreliable_groups(root):
+    for number, place in _unreliable_groups(root, has_references=bool(referenced)):
         if number in referenced or number in used_groups:
             raise PatternError(f"a reference to group {number} is not supported: it is {place}")
     try:
@@ -78,7 +92,7 @@ def _find_all(pattern: re.Pattern[str], text: str) -> Iterator[re.Match[str]]:
         position = found.end() + (not found[0])
 
 
-def _unreliable_groups(root: Group) -> Iterator[tuple[int, str]]:
+def _unreliable_groups(root: Group, *, has_references: bool) -> Iterator[tuple[int, str]]:
     """Yield the groups in which Java or Python may keep the text of an abandoned attempt."""
     for node in walk(root):
         inner = walk(node)
@@ -87,18 +101,36 @@ def _unreliable_groups(root: Group) -> Iterator[tuple[int, str]]:
                 if _always_captures(node, root):
                     continue
                 place = "in lookaround or an atomic group that a match can bypass"
-            case Repeat(mode="+"):
+            case Repeat(mode="+") if not _is_tried_once(node, root):
                 place = "under a possessive quantifier"
             case Repeat(least=0, most=1):
                 continue
             case Repeat(body) if can_be_empty(body):
+                # Python goes on after an empty match, which only a backreference can notice.
+                if _is_empty_last(node) and not (has_references and node.least > 1):
+                    continue
                 place = "in a repeated group that can be empty"
-            case Repeat(body) if _has_no_choice(body):
+            case Repeat(body) if has_no_choice(body):
                 inner = (each for each in inner if each is not body)
                 place = "inside a repeated group of fixed length"
             case _:
                 continue
         yield from ((each.number, place) for each in inner if _captures(each))
+
+
+def _is_empty_last(loop: Repeat) -> bool:
+    """Return True if an empty match is always the last of several choices in a loop."""
+    body = loop.body
+    return is_always_optional(body) and not has_no_choice(body) and not _prefers_empty(loop)
+
+
+def _is_tried_once(node: Node, root: Group) -> bool:
+    """Return True if no choice lies between the start of the text and a node."""
+    match root.branches:
+        case [[Anchor("A"), *parts]]:
+            return next(dropwhile(has_no_choice, parts), None) is node
+        case _:
+            return False
 
 
 def _captures(node: Node) -> TypeGuard[Group]:
@@ -119,14 +151,16 @@ def _certain_groups(node: Node) -> Iterator[Group]:
                 yield from _certain_groups(each)
 
 
-def _has_no_choice(node: Node) -> bool:
+def _prefers_empty(node: Node) -> bool:
+    """Return True if a node may try an empty match before a longer one."""
     match node:
-        case Repeat():
-            return node.least == node.most and _has_no_choice(node.body)
-        case Group() if node.kind not in LOOKAROUND:
-            return len(node.branches) == 1 and all(map(_has_no_choice, node.branches[0]))
+        case Repeat() if can_be_empty(node):
+            return node.mode == "?" or _prefers_empty(node.body)
+        case Group() if node.kind not in LOOKAROUND and can_be_empty(node):
+            *earlier, last = node.branches
+            return can_be_empty(Group("?:", earlier)) or any(map(_prefers_empty, last))
         case _:
-            return True
+            return False
 
 
 def _text(node: Node) -> str:
@@ -143,4 +177,16 @@ def _text(node: Node) -> str:
             # Python's own possessive quantifiers are faulty in early releases of 3.11.
             return f"(?>(?>{_text(node.body)}){node.counts})"
         case Repeat():
-            return f"{_text(node.body)}{node.counts}{node.mode}"
+            return f"{_text(node.body)}{_counts(node)}{node.mode}"
+
+
+def _counts(loop: Repeat) -> str:
+    """Write a loop's counts. An empty match ends it in Java, but in Python only after the least."""
+    is_plain = loop.least == 0 or (loop.least == 1 and loop.most in (1, None))
+    if is_plain or not _prefers_empty(loop.body):
+        return loop.counts
+    if loop.mode == "?" or not is_always_optional(loop.body):
+        raise PatternError(
+            f"{loop.counts}{loop.mode} after a group that first tries to be empty is not supported"
+        )
+    return replace(loop, least=0).counts

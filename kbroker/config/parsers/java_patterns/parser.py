@@ -5,13 +5,28 @@ Source: the documentation of java.util.regex.Pattern, and comparisons with a JVM
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import Final
 
 from kbroker.common.patterns import PatternError
 
 from .scanner import DEPTH_MAX, InvalidPattern, Scanner
-from .tree import Anchor, Group, Node, OneOf, Reference, Repeat, can_be_empty, walk
+from .tree import (
+    LOOKAROUND,
+    Anchor,
+    Group,
+    Node,
+    OneOf,
+    Reference,
+    Repeat,
+    can_be_empty,
+    has_no_choice,
+    is_always_optional,
+    walk,
+)
 
+# Each repeated group and lookbehind is analysed as a whole, so their nesting multiplies the time.
+ANALYSED_PARTS_MAX: Final = 1 << 16
 _COUNT_MAX: Final = 2**31 - 1
 _QUANTIFIERS: Final = {"?": (0, 1), "*": (0, None), "+": (1, None)}
 _NAME: Final = "<([a-zA-Z][a-zA-Z0-9]*)>"
@@ -30,6 +45,7 @@ class _Parser:
     def __init__(self, scanner: Scanner) -> None:
         self._scanner = scanner
         self._groups = 0
+        self._analysed_parts = 0
         self._numbers: dict[str, int] = {}
 
     def branches(self, depth: int) -> list[list[Node]]:
@@ -42,6 +58,8 @@ class _Parser:
         while not scanner.peek(r"\)|\Z"):
             if scanner.take(r"\|"):
                 branches.append([])
+            elif literals := scanner.literals():
+                branches[-1] += literals
             elif not self._take_flags(r"\)"):
                 branches[-1].append(self._quantified(self._atom(depth)))
             scanner.skip_comments()
@@ -99,9 +117,20 @@ class _Parser:
         if not scanner.take(r"\)"):
             raise InvalidPattern("unclosed group")
         scanner.flags = outer_flags
-        if kind.startswith("?<") and not all(map(_has_obvious_length, walk(group))):
-            raise PatternError("a lookbehind has no obvious maximum length")
+        if kind.startswith("?<"):
+            self._count_parts(group)
+            if not all(map(_has_obvious_length, chain(*group.branches))) and not _has_one_run(
+                group
+            ):
+                raise PatternError("a lookbehind has no obvious maximum length")
         return group
+
+    def _count_parts(self, group: Group) -> None:
+        self._analysed_parts += sum(
+            len(each.branches) if isinstance(each, Group) else 1 for each in walk(group)
+        )
+        if self._analysed_parts > ANALYSED_PARTS_MAX:
+            raise PatternError("its nested groups are too large")
 
     def _opening(self) -> tuple[str, int]:
         if self._take_flags(":"):
@@ -129,16 +158,41 @@ class _Parser:
             least, most = int(found[1]), None if found[2] == "" else int(found[2] or found[1])
         if not least <= (least if most is None else most) <= _COUNT_MAX:
             raise InvalidPattern(f"illegal repetition range: {found[0]}")
-        # Java ends a loop at the first empty match, even before its least count.
-        if least > 1 and isinstance(body, Group) and can_be_empty(body):
-            raise PatternError(f"{found[0]} after a group that can be empty is not supported")
+        if isinstance(body, Group):
+            self._count_parts(body)
+            # Java ends a loop at the first empty match, even before its least count.
+            if least > 1 and _is_empty_in_places(body):
+                raise PatternError(
+                    f"{found[0]} after a group that can be empty only in places is not supported"
+                )
         scanner.skip_comments()
         mode = scanner.take("[?+]")
         return Repeat(body, least, most, mode[0] if mode else "")
 
 
+def _is_empty_in_places(group: Group) -> bool:
+    """Return True if a group may be empty at one position, and need characters at another."""
+    return can_be_empty(group) and not has_no_choice(group) and not is_always_optional(group)
+
+
 def _has_obvious_length(node: Node) -> bool:
-    if not isinstance(node, Repeat):
-        return not isinstance(node, Reference)
-    is_optional = (node.least, node.most) == (0, 1)
-    return is_optional or (node.most is not None and isinstance(node.body, OneOf))
+    match node:
+        case Repeat(body, 0, 1):
+            return _has_obvious_length(body)
+        case Repeat(body):
+            return node.most is not None and has_no_choice(body) and _has_obvious_length(body)
+        case Group() if node.kind not in LOOKAROUND:
+            return all(map(_has_obvious_length, chain(*node.branches)))
+        case _:
+            return not isinstance(node, Reference)
+
+
+def _has_one_run(lookbehind: Group) -> bool:
+    """Return True for characters of which one repeats, as in `-[0-9]+`. Java allows that too."""
+    match [
+        [each for each in branch if not isinstance(each, OneOf)] for branch in lookbehind.branches
+    ]:
+        case [[Repeat(OneOf(), 0 | 1, None, "")]]:
+            return True
+        case _:
+            return False

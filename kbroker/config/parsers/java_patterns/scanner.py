@@ -6,11 +6,13 @@ import re
 import sys
 import unicodedata
 from contextlib import suppress
+from functools import cache
 from typing import Final
 
 from kbroker.common.patterns import PatternError
 
 from . import sets
+from .tree import OneOf
 
 # An expression may come from a request, so these limits bound the time and memory that it takes.
 DEPTH_MAX: Final = 50
@@ -20,6 +22,7 @@ _FOLDING_BITS: Final = 1 << 16  # a search for other cases takes about as long a
 _CONTROLS: Final = {"a": "\a", "e": "\x1b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
 _HEX: Final = "[0-9a-fA-F]"
 _BLANK: Final = r"[ \t-\r#]"  # what (?x) skips, or the start of it
+_compiled: Final = cache(re.compile)  # faster than the cache of `re`
 
 
 class InvalidPattern(PatternError):
@@ -35,9 +38,10 @@ class Scanner:
         self._position = 0
         self._bits = 0
         self._properties: set[str] = set()
+        self._literals: dict[frozenset[str], dict[str, OneOf]] = {}
 
     def peek(self, pattern: str) -> re.Match[str] | None:
-        return re.compile(pattern).match(self._text, self._position)
+        return _compiled(pattern).match(self._text, self._position)
 
     def take(self, pattern: str) -> re.Match[str] | None:
         if found := self.peek(pattern):
@@ -56,6 +60,16 @@ class Scanner:
         if self._position > position and self.peek("[0-9]"):
             raise PatternError("with (?x), a space within a number is not supported")
 
+    def literals(self) -> list[OneOf]:
+        """Read any plain text without a quantifier. Long expressions consist mostly of that."""
+        if "x" in self.flags or not (found := self.take(r"[\w-]+(?![?*+{])")):
+            return []
+        known = self._literals.setdefault(self.flags, {})
+        for each in found[0]:
+            if each not in known:
+                known[each] = OneOf(self._counted(self._single(ord(each))))
+        return [known[each] for each in found[0]]
+
     def characters(self) -> int:
         """Read a literal, an escape, a dot or a class, and return its set."""
         if self.take(r"\."):
@@ -71,11 +85,13 @@ class Scanner:
         is_negated = self.take(r"\^")
         characters = self._union(depth)
         while self.take("&&"):
+            if self.peek(r"\]"):
+                raise PatternError("&& without characters after it is not supported")
             start = self._position
             characters &= self._union(depth)
-            # Java's result for these depends on its version and on the order of the members.
-            if re.search(r"\A\]|(?<![\\&])&(?!&)", self._text[start : self._position]):
-                raise PatternError("&& followed by ] or by a single & is not supported")
+            # Java's result for this depends on its version and on the order of the members.
+            if re.search(r"(?<![\\&])&(?!&)", self._text[start : self._position]):
+                raise PatternError("&& followed by a single & is not supported")
         self.take(r"\]")
         return ~characters if is_negated else characters
 

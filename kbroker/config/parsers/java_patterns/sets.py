@@ -74,7 +74,7 @@ def with_unicode_cases(first: int, last: int) -> int:
     """Return a range and the characters whose upper case, or its lower case, is in it."""
     characters = span(first, last)
     for code, (upper, lower) in _cases().items():
-        if first <= upper <= last or first <= lower <= last:
+        if (first <= upper <= last or first <= lower <= last) and not first <= code <= last:
             characters |= 1 << code
     return characters
 

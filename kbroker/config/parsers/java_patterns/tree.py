@@ -70,3 +70,25 @@ def can_be_empty(node: Node) -> bool:
             return any(all(map(can_be_empty, branch)) for branch in node.branches)
         case _:
             return not isinstance(node, OneOf)
+
+
+def has_no_choice(node: Node) -> bool:
+    """Return True if a node has no alternatives, and only exact counts."""
+    match node:
+        case Repeat():
+            return node.least == node.most and has_no_choice(node.body)
+        case Group() if node.kind not in LOOKAROUND:
+            return len(node.branches) == 1 and all(map(has_no_choice, node.branches[0]))
+        case _:
+            return True
+
+
+def is_always_optional(node: Node) -> bool:
+    """Return True if a node can be empty at every position of a text."""
+    match node:
+        case Repeat() if node.mode != "+":
+            return node.least == 0 or is_always_optional(node.body)
+        case Group() if node.kind not in (*LOOKAROUND, "?>"):
+            return any(all(map(is_always_optional, branch)) for branch in node.branches)
+        case _:
+            return False
