@@ -113,7 +113,7 @@ class _Connection(TCPServer):
         self._reading = trio.CancelScope()
         self._has_input_ended = False
         self._is_closing_http2 = False
-        self._http2_sends: set[trio.CancelScope] = set()
+        self._http2_sends: dict[trio.CancelScope, None] = {}
 
     async def run(self) -> None:
         with self._quota.counted(self._lifetime), self._lifetime:
@@ -238,8 +238,8 @@ class _Connection(TCPServer):
         if self._has_input_ended:
             return await trio.lowlevel.checkpoint()
         with trio.CancelScope() as sending:
-            self._http2_sends.add(sending)
+            self._http2_sends[sending] = None
             try:
                 await send(message)
             finally:
-                self._http2_sends.remove(sending)
+                del self._http2_sends[sending]
