@@ -80,6 +80,15 @@ def test_offset_fetch_returns_the_committed_metadata_and_leader_epoch(
     }
 
 
+def test_a_fetch_of_all_offsets_returns_their_leader_epochs(
+    raw: RawClient, group: str, topic: str
+) -> None:
+    assert_none(commit(raw, group, topic, 42, leader_epoch=0))
+    _, _, epoch = committed(raw, group, topic)[0]  # -1 in versions without epochs
+    (found,) = fetch_offsets(raw, group).topics
+    assert [one.committed_leader_epoch for one in found.partitions] == [epoch]
+
+
 def test_null_metadata_comes_back_as_empty(raw: RawClient, group: str, topic: str) -> None:
     assert_none(commit(raw, group, topic, 1, metadata=None))
     assert committed(raw, group, topic)[0] == (1, "", -1)

@@ -10,6 +10,7 @@ import pytest
 
 from kbroker.compat.raw import RawClient
 from kbroker.compat.reports.areas import area_of_test
+from kbroker.compat.reports.circumstances import leaves
 from kbroker.compat.reports.history import History
 from kbroker.compat.reports.results import (
     NULL_OR_EMPTY,
@@ -20,12 +21,14 @@ from kbroker.compat.reports.results import (
     Field,
     Outcome,
 )
-from kbroker.compat.tree import tree_of
+from kbroker.compat.tree import error_name, tree_of
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterator
+    from collections.abc import Callable, Generator, Iterator, Sequence
+
+    from kbroker.compat.tree import Tree
 
 COMMAND = Path(__file__).resolve().parent
 SUITE = COMMAND.parent
@@ -37,6 +40,7 @@ UNSUPPORTED_BY_CLIENTS = re.compile(r"_UNSUPPORTED_FEATURE|IncompatibleBrokerVer
 PREPARATIONS = {"make_topic", "create_topic", "coordinate", "prepared"}
 # Baselines name a failed statement, and have a preferred version as a plain number.
 PREFERRED = re.compile(r"Prefer\((\d+)[^()]*\)")
+USUALLY_EMPTY = {"node_endpoints", "headers", "error_message", "throttle_time_ms"}
 TEXT_CHARACTERS_MAX = 2000
 
 
@@ -56,6 +60,7 @@ class Observer:
         self._check: Check | None = None
         self._compared: Field | None = None
         self._mismatches: tuple[str, ...] = ()
+        self._wrong: list[object] = []  # the first value that differs
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_logstart(self, nodeid: str) -> None:
@@ -67,6 +72,7 @@ class Observer:
         expected = _text(right) if op in ("==", "is") else f"{op} {_text(right)}"
         self._compared = Field("", expected, _text(left))
         self._mismatches = mismatches(right, left) if op == "==" else (OTHER_VALUES,)
+        self._wrong = [actual for _, actual in _unequal(right, left)][:1] if op == "==" else []
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
@@ -116,6 +122,9 @@ class Observer:
                 "actual": "no response" if response is None else tree_of(response, version),
             }
         compared = self._compared if failure.type is AssertionError else None
+        if compared and exchange:
+            code = Path(own[-1].path).read_text("utf-8")
+            exchange["sources"] = _sources(self._wrong, exchange["actual"], code)
         return Difference(
             step="",
             fields=(compared,) if compared else (),
@@ -143,28 +152,41 @@ def _is_of_a_test(path: Path) -> bool:
 
 def mismatches(expected: object, actual: object) -> tuple[str, ...]:
     """Return the ways in which a test's values differ, to rank it and name it in a baseline."""
-    return tuple(sorted(set(_mismatches(expected, actual)))) or (OTHER_VALUES,)
+    kinds = {_mismatch(*pair) for pair in _unequal(expected, actual)}
+    return tuple(sorted(kinds)) or (OTHER_VALUES,)
 
 
-def _mismatches(expected: Any, actual: Any) -> Iterator[str]:
+def _unequal(expected: Any, actual: Any) -> Iterator[tuple[Any, Any]]:
     both = expected, actual
-    if expected == actual:
-        return
     if all(isinstance(one, dict) for one in both) and expected.keys() == actual.keys():
         for key in expected:
-            yield from _mismatches(expected[key], actual[key])
+            yield from _unequal(expected[key], actual[key])
     elif all(isinstance(one, list | tuple) for one in both) and len(expected) == len(actual):
         for pair in zip(expected, actual, strict=True):
-            yield from _mismatches(*pair)
-    elif all(one in (None, "", b"", []) for one in both):
-        yield NULL_OR_EMPTY
-    elif all(isinstance(one, str) and one in ErrorCode.__members__ for one in both):
-        yield f"{expected} -> {actual}"
-    elif isinstance(expected, ErrorCode) and isinstance(actual, int):
-        name = next((code.name for code in ErrorCode if code == actual), actual)
-        yield f"{expected.name} -> {name}"
-    else:
-        yield OTHER_VALUES
+            yield from _unequal(*pair)
+    elif expected != actual:
+        yield both
+
+
+def _mismatch(expected: Any, actual: Any) -> str:
+    both = expected, actual
+    if all(one in (None, "", b"", []) for one in both):
+        return NULL_OR_EMPTY
+    if all(isinstance(one, str) and one in ErrorCode.__members__ for one in both):
+        return f"{expected} -> {actual}"
+    if isinstance(expected, ErrorCode) and isinstance(actual, int):
+        return f"{expected.name} -> {error_name(actual)}"
+    return OTHER_VALUES
+
+
+def _sources(wrong: Sequence[object], response: Tree, code: str) -> tuple[str, ...]:
+    """Return the fields that have a wrong value. Numbers coincide, so `code` must read those."""
+    names = {
+        name
+        for name, value in leaves(response)
+        if value in wrong and (f".{name}" in code or not isinstance(value, int))
+    }
+    return tuple(sorted(names - USUALLY_EMPTY))
 
 
 def _text(value: object) -> str:

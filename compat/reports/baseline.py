@@ -101,7 +101,7 @@ class Baseline:
 
     def text(self) -> str:
         """Format the file. Entries that differ only in their steps become one."""
-        steps = defaultdict(list)
+        steps: dict[Accepted, list[str]] = defaultdict(list)
         for entry in self.entries:
             if entry.steps and entry.fields:
                 steps[replace(entry, steps=())] += entry.steps
@@ -119,7 +119,8 @@ class Baseline:
     @cached_property
     def _of_step(self) -> Callable[[str], list[tuple[str, Accepted]]]:
         """Index the entries, since a run and a file can each have thousands of steps."""
-        exact, patterns = defaultdict(list), []
+        exact: dict[str, list[tuple[str, Accepted]]] = defaultdict(list)
+        patterns: list[tuple[str, Accepted]] = []
         for entry in self.entries:
             for one in entry.steps:
                 (patterns if WILDCARD.search(one) else exact[one]).append((one, entry))

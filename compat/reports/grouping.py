@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -70,7 +70,9 @@ class Symptom:
 
     @cached_property
     def name(self) -> str:
-        return leaf(self.difference.api, self.field.path) if self.field else ""
+        if self.field:
+            return leaf(self.difference.api, self.field.path)
+        return self.difference.sources[0] if len(self.difference.sources) == 1 else ""
 
     @cached_property
     def codes(self) -> tuple[str, ...]:
@@ -78,6 +80,12 @@ class Symptom:
         if self.field and is_error(self.difference.api, self.field):
             return str(self.field.expected), str(self.field.actual)
         return next((tuple(m.split(" -> ")) for m in self.difference.mismatches if " -> " in m), ())
+
+    @property
+    def summary(self) -> str:
+        return (
+            self.cause.title if self.field else f"{self.difference.api}: {self.name} {self.codes}"
+        )
 
     @property
     def message(self) -> str:
@@ -102,7 +110,11 @@ def grouped(every: Sequence[Symptom]) -> list[list[Symptom]]:
     _join_overlapping([one for one in first if not one.heading])
     for follower, root in followers.items():
         follower.key, follower.is_secondary = root.key, True
-    _join_tests([one for one in symptoms if one.difference.failure and not one.is_secondary], first)
+    tests = [one for one in symptoms if one.difference.failure and not one.is_secondary]
+    raw = [one for one in tests if one.check.area != "clients"]
+    _join_tests(raw, first)
+    first += [one for one in raw if not one.is_secondary]
+    _join_tests([one for one in tests if one.check.area == "clients"], first)
     return list(_by_key(every).values())
 
 
@@ -119,6 +131,8 @@ def _first_key(one: Symptom) -> str:
             return f"{one.codes} {one.odd or words or (api, one.scenario)}"
         is_shared = expected in SHARED_RULES or {"NONE", *VAGUE}.isdisjoint(one.codes)
         return f"{'' if is_shared else api} {one.codes}"
+    if difference.failure and one.name:
+        return f"{api} {one.name}"
     if difference.failure and api and not difference.is_preparation:
         return f"{one.scenario} {api} {difference.mismatches} {one.cause.severity}"
     return one.cause.title
@@ -181,13 +195,17 @@ def _depends_on_state(one: Symptom) -> bool:
 
 def _join_odd_requests(symptoms: Sequence[Symptom]) -> None:
     """Join all that goes otherwise for one kind of request that no client sends."""
-    ordinary = {one.key for one in symptoms if not one.odd}
+    failing = {
+        s for s in symptoms if error_codes(s.difference.expected) == {"UNKNOWN_SERVER_ERROR"}
+    }
+    ordinary = Counter(one.key for one in symptoms if not (one.odd or one in failing))
+    odd = Counter(one.key for one in symptoms if one.odd)
     for one in symptoms:
         if one.heading or one.cause.severity < Severity.DETAIL:
             continue
-        if error_codes(one.difference.expected) == {"UNKNOWN_SERVER_ERROR"}:
+        if one in failing:
             one.key = one.heading = KAFKA_FAILS
-        elif one.odd and (one.key not in ordinary or _is_of_entries(one)):
+        elif one.odd and ordinary[one.key] < (odd[one.key] if _is_of_entries(one) else 1):
             one.key = one.heading = f"Requests with {one.odd} are handled otherwise"
 
 
@@ -234,6 +252,10 @@ def _join_tests(tests: Sequence[Symptom], steps: Sequence[Symptom]) -> None:
             test.key = max(found, key=lambda one: known[one.key]).key
             # A field's rank is more exact than a test's, unless a real client has failed.
             test.is_secondary = not (test.codes or test.check.area == "clients")
+            if not test.codes:
+                test.cause = replace(
+                    test.cause, severity=max(test.cause.severity, Severity.CLIENTS)
+                )
     # The variants of one test that fail at the same statement stay together.
     variants = defaultdict(list)
     for test in tests:
@@ -269,16 +291,19 @@ def _suspects(test: Symptom, steps: Sequence[Symptom]) -> Iterator[list[Symptom]
     yield [one for one in named if errors and one.cause.habit and lacks_placeholder]
     yield [one for one in of_api if one.codes[:1] == ("NONE",) and one.codes[1] in errors]
     yield [one for one in named if not (one.codes or one.cause.habit or _is_of_entries(one))]
+    yield [one for one in of_api if one.name in failed.sources and not one.codes]
+    if "code" in statement and not (errors or test.odd):  # it expects any error
+        yield [one for one in of_api if one.codes[1:] == ("NONE",)]
     is_client = test.check.area == "clients"
     if is_client:
         said = failed.failure.partition("\n")[0].replace("_", "").lower()
         terms = [(one, term) for one in ordinary for term in one.codes or [one.name] if "_" in term]
         yield [one for one, term in terms if re.sub("_(EXCEPTION)?", "", term).lower() in said]
     grave = [one for one in ordinary if one.cause.severity < Severity.DETAIL]
-    if subject := lookup("relies", test.check.id):
-        found = [one for one in grave if re.search(subject, one.cause.title)]
+    if not test.name and (subject := lookup("relies", test.check.id)):
+        found = [one for one in grave if re.search(subject, one.summary)]
         yield [one for one in found if is_client or one.heading or not one.codes]
-    values = [one for one in of_api if not (one.codes or one.cause.habit)]
+    values = [one for one in of_api if not (one.codes or one.cause.habit or test.name)]
     yield [one for one in values if one in of_area and one.cause.severity is Severity.DATA]
     if "Describe" in failed.api and not failed.mismatches:  # it waited for a state in vain
         yield values

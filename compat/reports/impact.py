@@ -156,6 +156,8 @@ def _causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | 
             # Returning no records at all is not left open: a consumer would stall.
             if check_id.startswith("fetch.limits/") and field.actual not in ([], None):
                 lesser = "The protocol leaves open how much a fetch returns within its limits."
+                if isinstance(field.actual, list):
+                    cause = replace(cause, title="Fetch: other amounts within the byte limits")
         if lesser:
             severity = max(cause.severity, Severity.DETAIL)
             cause = replace(cause, severity=severity, why=f"{cause.why} {lesser}")
@@ -225,6 +227,10 @@ def _of_mismatch(module: str, difference: Difference, kind: str) -> tuple[Severi
         return Severity.CLIENTS, f"The test compared no values, so read its failure. {worst}"
     if list(_failed_parts(difference.actual, "")):
         return Severity.CLIENTS, "The client gets an error, with other values than on Kafka."
+    if len(difference.sources) == 1 and not module.endswith(".restarts"):
+        (name,) = difference.sources
+        rank, worst = lookup("fields", f"{difference.api}.{name}") or (rank, worst)
+        worst = f"The wrong value is that of {name} in {difference.api}'s response. {worst}"
     return Severity[rank.upper()], worst
 
 

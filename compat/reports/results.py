@@ -74,6 +74,7 @@ class Difference:
     failure: str = ""
     place: str = ""
     mismatches: tuple[str, ...] = ()
+    sources: tuple[str, ...] = ()  # the fields of a test's last response that have its wrong value
     is_preparation: bool = False
     after: str = ""  # an earlier write of the scenario after which the brokers' states differ
     before: tuple[Exchange, ...] = ()  # the earlier requests that explain it
