@@ -118,7 +118,7 @@ def _side_by_side(jobs: Sequence[Job], plan: RunPlan) -> None:
         statuses = [os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) for pid in children]
         untaken = jobs[int.from_bytes(counter[:]) :]
     # A client library that crashes costs its own job, and not the run.
-    if failures := [status for status in statuses if status not in (0, -signal.SIGSEGV)]:
+    if failures := [one for one in statuses if one not in (0, -signal.SIGSEGV, -signal.SIGABRT)]:
         raise SystemExit(f"a process ended with status {failures[0]}")
     if 0 < len(untaken) < len(jobs):
         _side_by_side(untaken, plan)

@@ -111,10 +111,11 @@ def grouped(every: Sequence[Symptom]) -> list[list[Symptom]]:
     for follower, root in followers.items():
         follower.key, follower.is_secondary = root.key, True
     tests = [one for one in symptoms if one.difference.failure and not one.is_secondary]
-    raw = [one for one in tests if one.check.area != "clients"]
-    _join_tests(raw, first)
-    first += [one for one in raw if not one.is_secondary]
-    _join_tests([one for one in tests if one.check.area == "clients"], first)
+    # A test that shows a field or an error code can in turn explain the others.
+    exact = [one for one in tests if one.difference.api and (one.name or one.codes)]
+    _join_tests(exact, first)
+    first += [one for one in exact if not one.is_secondary]
+    _join_tests([one for one in tests if one not in exact], first)
     return list(_by_key(every).values())
 
 

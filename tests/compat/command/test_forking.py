@@ -32,7 +32,7 @@ def test_no_more_processes_start_than_at_once_allows(side_by_side, jobs, at_once
 
 
 def test_a_process_that_fails_ends_the_run_unless_a_library_crashed_it(side_by_side):
-    assert side_by_side(1, 1, signal.SIGSEGV) == 1
+    assert side_by_side(1, 1, signal.SIGSEGV) == side_by_side(1, 1, signal.SIGABRT) == 1
     for status, said in ((1 << 8, "status 1"), (signal.SIGKILL, "status -9")):
         with pytest.raises(SystemExit, match=said):
             side_by_side(1, 1, status)

@@ -10,7 +10,7 @@ from kbroker.compat.reports.page import as_html
 from kbroker.compat.reports.text import as_summary
 
 from .runs import differing, error, failed, findings, run_of
-from .test_judging import READ, WRITE, answered, judged
+from .transcripts import READ, WRITE, answered, judged
 
 
 def counts(*checks):
@@ -52,6 +52,13 @@ def test_a_field_that_also_differs_without_an_earlier_write_is_its_own_cause():
 def test_a_test_joins_the_steps_that_get_the_same_wrong_error(code, expected):
     test = failed(name="a.b/test_c", api="Produce", actual={"error_code": code})
     assert counts(error("NONE", "INVALID_RECORD"), test) == expected
+
+
+def test_tests_that_fail_for_one_field_are_one_cause_with_that_fields_rank():
+    wrong = {"api": "OffsetFetch", "mismatches": ("other values",), "sources": ("metadata",)}
+    tests = [failed(name=f"behaviour.{one}/test_a", **wrong) for one in ("expiry", "markers")]
+    (finding,) = findings(*tests, failed(name="clients.commits/test_a[aiokafka]"))
+    assert (finding["severity"], finding["failing_clients"]) == ("breaks clients", ["aiokafka"])
 
 
 def test_a_cause_shows_the_earlier_writes_to_its_topic_and_no_others():

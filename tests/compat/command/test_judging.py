@@ -12,14 +12,9 @@ import pytest
 
 from kbroker.compat.command.fairness import differing_fields, renumbered
 from kbroker.compat.command.pytest_checks import mismatches
-from kbroker.compat.command.scenario_checks import scenario_checks
 from kbroker.compat.command.testing import SHARED_FIXTURES, SUITE
 from kbroker.compat.compare import NOTE
-from kbroker.compat.differential.normal import Names
 from kbroker.compat.differential.peer import Entry
-from kbroker.compat.differential.recording import Recording
-from kbroker.compat.differential.scenario_runner import Observations
-from kbroker.compat.differential.scenarios import Scenario
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.compat.reports.areas import area_of_api, area_of_test
 from kbroker.compat.reports.results import (
@@ -31,27 +26,10 @@ from kbroker.compat.reports.results import (
     selects,
 )
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.produce import ProduceRequest
+
+from .transcripts import CREATE_TOPICS, FETCH, KAFKA, PRODUCE, READ, WRITE, answered, judged
 
 EQUAL, DIFFERENT, NOT_SUPPORTED, NOT_JUDGED = Outcome
-PRODUCE, FETCH, CREATE_TOPICS = 0, 1, 19
-KAFKA = {PRODUCE: range(3, 14), FETCH: range(4, 19), CREATE_TOPICS: range(2, 8)}
-WRITE = Entry("write", "Produce", 13, {}, {"error_code": "NONE", "base_offset": 0})
-READ = Entry("read", "Fetch", 12, {}, {"high_watermark": 1})
-
-
-def answered(entry, **fields):
-    return Entry(entry.step, entry.api, entry.version, entry.request, entry.answer | fields)
-
-
-def judged(theirs, ours, *, served=KAFKA, end="", latest=None, node_id=1, name="a.b", **options):
-    def observed(entries, node_id, *rest):
-        return Observations(Names("host", 1, "prefix", 0, node_id, {}), entries, *rest)
-
-    recording = Recording("Kafka", "", "", {}, KAFKA, {name: observed(theirs, 1)})
-    scenario = Scenario(name, (ProduceRequest,), print)
-    replayed = None if ours is None else observed(ours, node_id, end, latest)
-    return scenario_checks(scenario, recording, served, replayed, **options)
 
 
 def outcomes(checks):
