@@ -67,8 +67,9 @@ class LeaderEpochCache:
         return self._path
 
     @property
-    def has_several(self) -> bool:
-        return len(self._epochs) > 1
+    def has_history(self) -> bool:
+        """Whether there are several epochs, or the file has any, which may be truncated ones."""
+        return len(self._epochs) > 1 or bool(self._stored)
 
     @property
     def entries(self) -> list[tuple[int, int]]:

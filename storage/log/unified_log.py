@@ -173,7 +173,7 @@ class Log:
         A power loss may take the old segment and spare the new one. A leader that did not know the
         epochs in that gap would make its followers truncate them.
         """
-        return self.epochs.has_several and not self.epochs.is_saved(self.log_end_offset)
+        return self.epochs.has_history and not self.epochs.is_saved(self.log_end_offset)
 
     @property
     def is_offline(self) -> bool:

@@ -268,3 +268,13 @@ async def test_an_exception_while_epochs_are_saved_fails_only_that_batch(path, m
     monkeypatch.setattr(partitions[0].log.epochs, "begin_flush", fail)
     assert await outcomes(begin(path, 0, 1)) == [(ErrorCode.KAFKA_STORAGE_ERROR, -1), (0, 2)]
     assert list(map(base_offsets, partitions)) == [[0], [0, 2]]
+
+
+def test_a_logs_only_epoch_is_saved_before_a_roll_if_the_file_still_has_others(path):
+    partition = due_to_roll(path)
+    flush(partition.log)
+    replicate(partition, 2, EARLIER_MS)
+    increment_log_start_offset(partition.log, 2)
+    assert partition.log.epochs.entries == [(7, 2)]
+    with pytest.raises(RollDue):
+        replicate(partition, 3, NOW_MS)
