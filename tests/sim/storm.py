@@ -37,7 +37,7 @@ from kbroker.common.releases.release import DEFAULT, NAMES
 from .checks.audit import table, uncompared
 from .checks.broker_rights import allow_cluster_action, checking_denials, with_authorizer
 from .checks.model import Model, Violation
-from .faults.features import AUTHORIZER, features_of
+from .faults.features import AUTHORIZER, RANDOM_TURNS, features_of
 from .simulator.cluster import simulate
 from .simulator.trace import Trace
 
@@ -77,7 +77,9 @@ class Storm:
 
     def with_drawn_features(self) -> Self:
         """Return this simulation with the features that its seed draws."""
-        return replace(self, features=features_of(self.seed, self.possible_features))
+        return replace(
+            self, features=features_of(self.seed, (*self.possible_features, RANDOM_TURNS))
+        )
 
     @property
     def all_faults(self) -> tuple[Fault, ...]:
@@ -168,6 +170,7 @@ def run(storm: Storm, trace: Trace | None = None, counts: Counts | None = None) 
             prepare=storm.prepare,
             trace=trace,
             limit_s=LIMIT_S,
+            has_random_turns=RANDOM_TURNS in storm.features,
         )
     if log.unexpected:
         raise Violation(f"a node has logged {log.unexpected[0]!r}") from log.unexpected[0]

@@ -309,9 +309,10 @@ def test_the_seed_decides_which_steps_of_ordinary_work_pause():
         async def story(_):
             found.extend(Turns().is_over() for _ in range(40))
 
-        simulate(story, seed=seed, started=())
+        simulate(story, seed=seed, started=(), has_random_turns=True)
         return found
 
     runs = [pauses(seed) for seed in range(20)]
-    assert {sum(each) for each in runs} > {0, 40}
+    assert min(map(sum, runs)) < 10
+    assert max(map(sum, runs)) == 40
     assert runs == [pauses(seed) for seed in range(20)]

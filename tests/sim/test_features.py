@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from .faults.features import FULL_DISK
+from .faults.features import FULL_DISK, RANDOM_TURNS
 from .storms.long_storm import LongStorm
 
 
-def test_twenty_seeds_draw_every_combination_of_features() -> None:
-    drawn = {LongStorm(seed).with_drawn_features().features for seed in range(1, 21)}
-    assert len(drawn) == 2 ** len(LongStorm(1).possible_features)
+def test_a_hundred_seeds_draw_every_combination_of_features() -> None:
+    drawn = {LongStorm(seed).with_drawn_features().features for seed in range(1, 101)}
+    assert len(drawn) == 2 ** len((*LongStorm(1).possible_features, RANDOM_TURNS))
 
 
 def test_a_full_disk_is_added_to_the_faults_that_the_seed_has_without_it() -> None:

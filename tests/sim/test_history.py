@@ -13,7 +13,7 @@ from kbroker.storage.log_config import LogConfig
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, new_directory
 from tests.kbroker.broker.handlers.data_path import partition_state
 
-from .checks.history import History
+from .checks.history import Cause, History
 from .checks.model import Model, Violation
 from .simulator.cluster import SimCluster
 from .simulator.disk import SimDisk
@@ -43,6 +43,14 @@ def test_a_lost_record_is_a_violation_unless_all_guaranteed_copies_failed(case: 
     with pytest.raises(Violation, match=f"Only {copies - 1} of its replicas"):
         lose_record(min_isr, steps, failed=copies - 1)
     assert lose_record(min_isr, steps, failed=copies).has_lost
+
+
+def test_a_gap_in_one_replica_does_not_excuse_a_record_that_another_skips():
+    history, record = lose_record(2, [TWO, COMMIT], failed=2), object()
+    history.needed.add(record)
+    *_, third = history.replicas.values()
+    third.destroyed[record] = Cause.UNNOTICED
+    assert (history.owed_by("node1"), history.owed_by("node3")) == ({record}, set())
 
 
 def lose_record(min_isr: int, steps: list[dict[str, list[int]] | None], failed: int) -> History:

@@ -22,10 +22,10 @@ from kbroker.storage.log.unified_log import Log
 from tests.kit.seeds import slow_after_first
 
 from .checks.audit import table, uncompared
-from .checks.history import History
 from .checks.model import Model, Violation
+from .clients.long_lived import Client
 from .faults.drawn import Fault, overloads_of
-from .faults.features import COMPACTED_TRANSACTIONS, FULL_DISK
+from .faults.features import COMPACTED_TRANSACTIONS, FULL_DISK, RANDOM_TURNS
 from .storm import AUDITED_SEEDS, SEEDS, failure, shrunk
 from .storms.aimed_storm import AimedStorm
 from .storms.consumer_storm import ConsumerStorm
@@ -49,9 +49,6 @@ def without_overload(seed: int, nodes: int) -> RecordStorm:
     storm, added = RecordStorm.of(seed, nodes), set(overloads_of(seed, nodes))
     return replace(storm, faults=tuple(each for each in storm.all_faults if each not in added))
 
-
-# A reader fetches third-0 from node3, which has a gap. Its other replica, on node1, has none.
-FOLLOWERS_GAP = LongStorm(190864810, features=(COMPACTED_TRANSACTIONS,))
 
 # Runs that once failed, named for the bug in the product or in the simulated clients.
 KEPT = {
@@ -207,20 +204,20 @@ KEPT = {
         2829723989, features=(FULL_DISK,)
     ),
     "a reader did not expect the gap that damage had left in the follower that served it": (
-        FOLLOWERS_GAP
+        LongStorm(190864810, features=(COMPACTED_TRANSACTIONS,))
     ),
 }
 
 
 @pytest.mark.slow
-def test_a_gap_in_one_replica_does_not_excuse_a_record_that_another_skips(monkeypatch):
-    owed_by = History.owed_by
+def test_a_record_that_a_reader_does_not_get_is_a_violation(monkeypatch):
+    records_of = Client._records_of
 
-    def as_if_node1_had_served(history, host):
-        return owed_by(history, "node1" if history.name == "third-0" else host)
+    def only_the_last(client, result):
+        return set(sorted(records_of(client, result), key=lambda each: each.offset)[-1:])
 
-    monkeypatch.setattr(History, "owed_by", as_if_node1_had_served)
-    assert "a reader of third-0 skips" in str(failure(FOLLOWERS_GAP))
+    monkeypatch.setattr(Client, "_records_of", only_the_last)
+    assert "Violation: a reader of " in str(failure(LongStorm(1)))
 
 
 @pytest.mark.slow
@@ -248,7 +245,7 @@ def test_long_lives_with_damaged_files_violate_no_invariant(first, seed):
 @pytest.mark.slow
 def test_transactions_on_a_compacted_topic_under_an_authorizer_violate_no_invariant():
     storm = RecordStorm(1, nodes=3, clients=("transactions", "group"))
-    assert failure(replace(storm, features=storm.possible_features)) is None
+    assert failure(replace(storm, features=(*storm.possible_features, RANDOM_TURNS))) is None
 
 
 @pytest.mark.slow

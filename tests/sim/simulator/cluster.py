@@ -69,7 +69,7 @@ BEGAN_MS = 1_700_000_000_000  # the wall clock time at which the simulation star
 SYNC_S = (0.0002, 0.004)
 CALL_S = (0.000002, 0.00002)
 LIMIT_S = 3600.0
-PAUSING_SHARES = (0, 0.1, 0.5, 1)  # of the steps that end their turn; a seed draws one
+PAUSING_SHARES = (0.1, 0.5, 1)  # of the steps that end their turn; a seed draws one
 NODE_WAIT_S = 120.0  # for a start or an end; a broker gives up its registration after 60 s
 NOTICE_S = (
     0.5  # in which a process may still react to the error of a full disk that has space again
@@ -459,6 +459,7 @@ def simulate(
     prepare: Callable[[Node], object] | None = None,
     trace: Trace | None = None,
     limit_s: float = LIMIT_S,
+    has_random_turns: bool = False,
 ) -> World:
     """Run `story` to its end with the `started` nodes, by default all, and reraise its error.
 
@@ -466,7 +467,8 @@ def simulate(
     with each node before it is started.
     """
     world = World(seed, trace)
-    with without_threads(_run_sync), _small_indexes(), _random_turns(world):
+    turns = _random_turns(world) if has_random_turns else nullcontext()
+    with without_threads(_run_sync), _small_indexes(), turns:
         of_node = settings if callable(settings) else lambda node_id: settings or {}
         cluster = SimCluster(world, nodes, of_node)
         for node in cluster.nodes:
