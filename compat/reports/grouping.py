@@ -35,6 +35,8 @@ OF_STATE = re.compile(
     r"|EMPTY|INVALID_PARTITIONS|UNSTABLE|CONCURRENT|SUBSCRIBED"
 )
 STATELESS = re.compile(r"_ms$|operations|host|port|_type$|crc|attributes|Produce.log_start")
+OF_THE_LOG = re.compile(r"offset$|watermark|^records")  # any other write to the log moves these
+UNSPECIFIC = re.compile(r"(?i)assert|time[ d_]*out|^Failed|IndexError")
 ALREADY_DONE = {"TOPIC_ALREADY_EXISTS", "INVALID_PARTITIONS"}
 KAFKA_FAILS = "Requests on which Apache Kafka fails internally get another response"
 
@@ -132,11 +134,21 @@ def _first_key(one: Symptom) -> str:
             return f"{one.codes} {one.odd or words or (api, one.scenario)}"
         is_shared = expected in SHARED_RULES or {"NONE", *VAGUE}.isdisjoint(one.codes)
         return f"{'' if is_shared else api} {one.codes}"
-    if difference.failure and one.name:
+    return _key_of_failure(one) if difference.failure else one.cause.title
+
+
+def _key_of_failure(one: Symptom) -> str:
+    api, difference = one.difference.api, one.difference
+    said = difference.failure.partition("\n")[0]
+    if not api:  # a stock client's own exception says more than an assertion or a timeout
+        return one.cause.title if UNSPECIFIC.search(said) else re.sub(r"[\w-]*\d[\w-]*", "", said)
+    if not isinstance(difference.actual, dict):
+        return f"{api} {said.partition(':')[0]}"
+    if difference.is_preparation:
+        return f"{api} {('NONE', *sorted(error_codes(difference.actual) - {'NONE'}))}"
+    if one.name:
         return f"{api} {one.name}"
-    if difference.failure and api and not difference.is_preparation:
-        return f"{one.scenario} {api} {difference.mismatches} {one.cause.severity}"
-    return one.cause.title
+    return f"{one.scenario} {api} {difference.mismatches} {one.cause.severity}"
 
 
 def _join_dry_runs(symptoms: Sequence[Symptom]) -> None:
@@ -171,7 +183,7 @@ def _followers(symptoms: Sequence[Symptom]) -> dict[Symptom, Symptom]:
         one: write
         for one in symptoms
         if (write := writes.get((one.scenario, one.difference.after)))
-        and one.key not in alone
+        and (one.key not in alone or OF_THE_LOG.search(one.name))
         and one.odd in ("", write.odd)
         and _depends_on_state(one)
     }
@@ -217,7 +229,12 @@ def _is_of_entries(one: Symptom) -> bool:
 
 def _join_early_refusals(steps: Sequence[Symptom]) -> None:
     """Join an error that replaces another with the same error where it replaces a success."""
-    errors = [(one, (*one.place[:2], one.codes[1])) for one in steps if one.codes]
+
+    def reach(one: Symptom) -> tuple[str, ...]:
+        is_unimplemented = one.codes[1] in ("UNKNOWN_SERVER_ERROR", "UNSUPPORTED_VERSION")
+        return "" if is_unimplemented else one.scenario, one.difference.api, one.codes[1]
+
+    errors = [(one, reach(one)) for one in steps if one.codes]
     refusals = {at: one.key for one, at in errors if one.codes[0] == "NONE" and not one.odd}
     moved = {one.key: refusals[at] for one, at in errors if at in refusals and not one.heading}
     for one in steps:
@@ -293,6 +310,9 @@ def _suspects(test: Symptom, steps: Sequence[Symptom]) -> Iterator[list[Symptom]
     yield [one for one in of_api if one.codes[:1] == ("NONE",) and one.codes[1] in errors]
     yield [one for one in named if not (one.codes or one.cause.habit or _is_of_entries(one))]
     yield [one for one in of_api if one.name in failed.sources and not one.codes]
+    read = re.findall(r"\.(\w+_\w+)", failed.failure.rpartition("\n")[2])
+    in_area = [one for one in ordinary if one.check.area == test.check.area and one.field]
+    yield [one for one in in_area if one.name in read and not (one.codes or one.cause.habit)]
     if "code" in statement and not (errors or test.odd):  # it expects any error
         yield [one for one in of_api if one.codes[1:] == ("NONE",)]
     is_client = test.check.area == "clients"

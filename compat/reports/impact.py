@@ -189,7 +189,7 @@ def _of_preparation(difference: Difference) -> Cause:
     api = difference.api
     if difference.after:
         why = f"Its other checks were not judged. The stop may only follow from {difference.after}."
-        return Cause(Severity.DETAIL, "A scenario stops after an earlier difference", why)
+        return Cause(Severity.DETAIL, f"A scenario stops at {api} after an earlier difference", why)
     title = f"A preparation fails{' at ' if api else ''}{api}: {difference.place}"
     if harmless := lookup("harmless", f"preparation: {difference.failure.splitlines()[0]}"):
         return Cause(Severity.DETAIL, title, f"These checks were not judged. {harmless}")

@@ -42,10 +42,10 @@ def test_a_refused_write_explains_later_differences_only_in_its_topic(topic, exp
 
 def test_a_field_that_also_differs_without_an_earlier_write_is_its_own_cause():
     refused = error("NONE", "INVALID_RECORD")
-    offsets = {"base_offset": 1}, {"base_offset": 2}
-    later = differing(*offsets, step="two", after=refused.differences[0].label)
+    epochs = {"leader_epoch": 1}, {"leader_epoch": 2}
+    later = differing(*epochs, step="two", after=refused.differences[0].label)
     assert counts(refused, later) == [2]
-    assert counts(refused, later, differing(*offsets, name="c.d")) == [2, 1]
+    assert counts(refused, later, differing(*epochs, name="c.d")) == [1, 2]
 
 
 @pytest.mark.parametrize(("code", "expected"), [("INVALID_RECORD", [2]), ("NONE", [1, 1])])
@@ -59,6 +59,17 @@ def test_tests_that_fail_for_one_field_are_one_cause_with_that_fields_rank():
     tests = [failed(name=f"behaviour.{one}/test_a", **wrong) for one in ("expiry", "markers")]
     (finding,) = findings(*tests, failed(name="clients.commits/test_a[aiokafka]"))
     assert (finding["severity"], finding["failing_clients"]) == ("breaks clients", ["aiokafka"])
+
+
+@pytest.mark.parametrize(
+    "last",
+    [{"actual": "no response"}, {"actual": {"error_code": "A"}, "is_preparation": True}],
+    ids=["no response", "a refused preparation"],
+)
+def test_tests_of_any_module_that_stop_at_the_same_request_are_one_cause(last):
+    apis = "ListGroups", "ListGroups", "Fetch"
+    tests = (failed(f"in {n}", f"a.b{n}/test_c", api=api, **last) for n, api in enumerate(apis))
+    assert counts(*tests) == [2, 1]
 
 
 def test_a_cause_shows_the_earlier_writes_to_its_topic_and_no_others():
