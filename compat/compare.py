@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 ABSENT = "(absent)"
 UNHEARD = "(not answered)"  # the path of a step with no response on either side
 FRAMES, NOTE = "frames", "note"  # stand for the API in a step that is not a request
+NOT_REFUSED = "not refused"  # stands for any response without an authorization error
 # The outcomes of a step that has no decoded response.
 CLOSED, SILENT, GARBLED, ANSWERED = "closed", "silent", "garbled", "answered"
 

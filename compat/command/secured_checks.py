@@ -39,7 +39,8 @@ STEPS_LEFT_OUT = re.compile(
     r"controller |from |APIs$"  # they need a controller, or depend on the addresses or the listener
     r"|afterwards |stored$"  # they need every earlier step, and the guard withholds some
     r"|(Sasl\w+|ApiVersions) a"  # they are part of a login, which behaviour.logins tests
-    r"|v\d (operation=1[345]|resource_type=7)$"  # no API version says whether a broker knows these
+    # Kafka added these values and validations over time, without a new version of CreateAcls.
+    r"|v\d (operation=1[345]|resource_type=7|principal=\w*|host=(.*/.*)?)$"
 )
 WITHOUT_USERS = ("acls.created", "acls.filtered")
 # An ACL on the cluster or on "*" can lock others out, if resources without ACLs are open to all.

@@ -11,7 +11,16 @@ from enum import IntEnum
 from functools import cache
 from typing import TYPE_CHECKING
 
-from kbroker.compat.compare import ABSENT, ANSWERED, CLOSED, GARBLED, NOTE, SILENT, path_below
+from kbroker.compat.compare import (
+    ABSENT,
+    ANSWERED,
+    CLOSED,
+    GARBLED,
+    NOT_REFUSED,
+    NOTE,
+    SILENT,
+    path_below,
+)
 from kbroker.storage.record.batch import CODEC_MASK
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.schema import tagged, untagged
@@ -239,6 +248,9 @@ def _of_outcome(check_id: str, api: str, field: Field) -> Cause:
     subject = "Raw frames" if check_id.startswith("frames.") else api
     said = [INSTEAD.get(one, "a response") for one in (actual, expected)]
     title = f"{subject}: {said[0]} instead of {said[1]}"
+    if expected == actual and NOT_REFUSED in (field.expected, field.actual):
+        why = "Only one of the brokers responds to this user with an authorization error."
+        return Cause(Severity.DETAIL, f"{api}: other rights are required than on Kafka", why)
     if expected == actual:
         return Cause(
             Severity.DETAIL, f"{subject}: other bytes", "The response is encoded otherwise."

@@ -1,5 +1,9 @@
 """Builds requests and responses for tests."""
 
+from kbroker.wire.api_keys import API_TABLE, ApiKey
+from kbroker.wire.codec import encode
+from kbroker.wire.frame import request_header
+
 
 def built(struct, fields):
     """Build a struct from plain data."""

@@ -21,6 +21,7 @@ from kbroker.common.security.acl import (
     PatternType,
     Permission,
 )
+from kbroker.compat.compare import NOT_REFUSED
 from kbroker.compat.differential.group_requests import await_coordinator
 from kbroker.compat.differential.rights_requests import Names, requests
 from kbroker.compat.differential.scenarios import Scenario
@@ -168,7 +169,7 @@ def _send(
                 if each["group_id"] in (peer.name("mine"), peer.name("theirs"))
             ]
         if table is None and "AUTHORIZATION_FAILED" not in str(answer):
-            answer = "not refused"
+            answer = NOT_REFUSED
         peer.transcript[-1] = replace(peer.transcript[-1], answer=answer)
 
 
