@@ -41,9 +41,8 @@ from kbroker.storage.record.batch import (
     set_max_timestamp,
     verify_crc,
 )
-from kbroker.storage.record.compression import Codec, codec_of, pieces
+from kbroker.storage.record.compression import Codec, batch_error, codec_of, pieces
 from kbroker.storage.record.crc import crc32c
-from kbroker.storage.record.incremental_compression import batch_error
 from kbroker.storage.record.recompression import recompress, step_bytes
 from kbroker.storage.record.record import RECORD_BYTES_MAX, up_to_oversized
 from kbroker.storage.record.scanning import MALFORMED, check, invalid_record, scanner

@@ -15,14 +15,12 @@ from typing import TYPE_CHECKING
 from kbroker.storage.errors import (
     CompressionError,
     CorruptBatch,
-    DecompressedBatchTooLarge,
     InvalidRecord,
-    StreamTooLarge,
     UnsupportedCompression,
     UnsupportedForMessageFormat,
 )
 
-from .compression import DECOMPRESSED_BYTES_MAX, Codec, codec_of, decompress, pieces
+from .compression import DECOMPRESSED_BYTES_MAX, Codec, batch_error, codec_of, decompress, pieces
 from .crc import crc32c
 from .record import RECORD_BYTES_MAX, Span, read_headers, spans, up_to_oversized
 from .record import Record as Record
@@ -350,10 +348,8 @@ def payload(
         return bytes(batch[HEADER : header.size_bytes])  # nothing expands, so no limit applies
     try:
         return decompress(header.codec, batch[HEADER : header.size_bytes], max_bytes)
-    except StreamTooLarge as error:
-        raise DecompressedBatchTooLarge(max_bytes) from error
     except (CompressionError, UnsupportedCompression) as error:
-        raise InvalidRecord(f"failed to decompress a record batch: {error}") from error
+        raise batch_error(error, max_bytes) from error
 
 
 def payload_up_to_oversized(
@@ -368,10 +364,8 @@ def payload_up_to_oversized(
     found = pieces(header.codec, batch[HEADER : header.size_bytes], max_bytes)
     try:
         return up_to_oversized(found, header.record_count, record_bytes_max)
-    except StreamTooLarge as error:
-        raise DecompressedBatchTooLarge(max_bytes) from error
     except CompressionError as error:
-        raise InvalidRecord(f"failed to decompress a record batch: {error}") from error
+        raise batch_error(error, max_bytes) from error
 
 
 def records(

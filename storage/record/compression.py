@@ -17,7 +17,13 @@ import zlib
 from enum import IntEnum
 from typing import TYPE_CHECKING
 
-from kbroker.storage.errors import CompressionError, StreamTooLarge, UnsupportedCompression
+from kbroker.storage.errors import (
+    CompressionError,
+    DecompressedBatchTooLarge,
+    InvalidRecord,
+    StreamTooLarge,
+    UnsupportedCompression,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable, Iterator
@@ -146,6 +152,13 @@ def codec_of(codec_id: int) -> Codec:
         return _CODECS[codec_id]
     except KeyError:
         raise UnsupportedCompression(f"unknown compression type id: {codec_id}") from None
+
+
+def batch_error(error: Exception, max_bytes: int) -> InvalidRecord:
+    """Convert the error of a stream with the limit `max_bytes` into that of a batch."""
+    if isinstance(error, StreamTooLarge):
+        return DecompressedBatchTooLarge(max_bytes)
+    return InvalidRecord(f"failed to decompress a record batch: {error}")
 
 
 def _too_large(max_bytes: int) -> CompressionError:

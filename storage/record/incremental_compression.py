@@ -6,14 +6,9 @@ import zlib
 from functools import partial
 from typing import TYPE_CHECKING
 
-from kbroker.storage.errors import (
-    CompressionError,
-    DecompressedBatchTooLarge,
-    InvalidRecord,
-    StreamTooLarge,
-)
+from kbroker.storage.errors import CompressionError
 
-from .compression import ZSTD_LEVEL_DEFAULT, Codec, compress, pieces
+from .compression import ZSTD_LEVEL_DEFAULT, Codec, batch_error, compress, pieces
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -45,13 +40,6 @@ def decompressed(
     except CompressionError as error:
         raise batch_error(error, max_bytes) from error
     return b"".join(found)
-
-
-def batch_error(error: CompressionError, max_bytes: int) -> InvalidRecord:
-    """Convert the error of a stream with the limit `max_bytes` into that of a batch."""
-    if isinstance(error, StreamTooLarge):
-        return DecompressedBatchTooLarge(max_bytes)
-    return InvalidRecord(f"failed to decompress a record batch: {error}")
 
 
 class Compressor:

@@ -178,18 +178,18 @@ class _Produce:
             records = check_append(entry.records, partition, self._request, ctx, self._verified)
             if not self._waiting and connection.validated_bytes < ORDINARY_BYTES:
                 validation = validate_in_steps(records, partition.log.config, self._now_ms)
-                if batch := advance(validation):
+                if batch := advance(validation):  # one step is enough unless the batch is large
                     connection.validated_bytes += batch.work_bytes
                     try:
                         self._append(partition, batch, result)
                         return result
                     except RollDue:
-                        batch.batch = kept(batch.batch)
+                        batch.batch = kept(batch.batch)  # the connection reuses its buffer
                         validation = finished(batch)
             self._waiting.append(_Waiting(topic, partition, kept(records), result, validation))
         except Exception as error:
             if isinstance(error, InvalidRecord | RecordTooLarge):
-                connection.validated_bytes += ORDINARY_BYTES  # it may have decompressed so many
+                connection.validated_bytes += ORDINARY_BYTES  # the most that it can have cost
             self._fail_partition(topic, partition, result, error)
         return result
 
