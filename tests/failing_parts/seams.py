@@ -3,12 +3,14 @@
 A `Watch` traces every call that is made for a request. A call's arguments show which part it
 concerns: a topic name or id, a partition index, a group, a member, a path, or an object that has
 one of these. A call that concerns exactly one part is a seam, unless it catches failures itself
-(with `except Exception`) or is listed in `NO_SEAMS`.
+(with `except Exception`) or is listed in `NO_SEAMS`. A private function is exempted in its source
+instead, by the comment `_MARK` above it, so that it can be renamed.
 """
 
 from __future__ import annotations
 
 import ast
+import linecache
 import os
 import sys
 from collections import Counter
@@ -19,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import kbroker
 import kbroker.broker.server
+import kbroker.common.java_order
 import kbroker.controller
 import kbroker.storage
 import kbroker.wire
@@ -37,19 +40,13 @@ _WIRE: Final = kbroker.wire.__path__[0] + os.sep  # messages: they hold values
 _RESUMED: Final = CO_COROUTINE | CO_GENERATOR | CO_ASYNC_GENERATOR
 # Every handler runs below this package, also when it continues after a wait.
 _SERVER: Final = kbroker.broker.server.__path__[0] + os.sep
+_ORDER: Final = kbroker.common.java_order.__file__  # it concerns the order of all parts
+_MARK: Final = "# No fault injection:"
 NO_SEAMS: Final = {
     "FetchPartition.__init__": "holds values",
     "Partition.add_listener": "puts into a set",
     "Partition.remove_listener": "takes out of a set",
-    "_path": "is what an answer calls its directory by",
-    "ClassicGroup._count": "is the middle of a change of a group's members",
     "ClassicGroup.park_join": "is the middle of a change of a group's members",
-    "_transaction_result": "is what an answer says of a transaction",
-    "_Answer.add_missing": "hands over to those that catch what fails",
-    "_struct_lists": "is a part of encoding the whole response",
-    "hash_map_key.<locals>.bucket": "is about the order of all",
-    "string_hash": "is about the order of all",
-    "topic_partition_hash": "is about the order of all",
 }
 # Records in the log are being replayed, and can no longer be refused.
 _REPLAYS: Final = ("MetadataImage.apply", "GroupShard.replay", "TransactionShard.replay_written")
@@ -129,11 +126,12 @@ class Watch:
         if (
             event != "call"
             or not code.co_filename.startswith(_FOLDERS)
-            or code.co_filename.startswith(_WIRE)
+            or code.co_filename.startswith((_WIRE, _ORDER))
             or code.co_qualname in NO_SEAMS
             or (self._seam is not None and (self.has_failed or code is not self._seam.code))
             or not self._is_about_the_part(frame)
             or _is_guard(code)
+            or _MARK in linecache.getline(code.co_filename, code.co_firstlineno - 1)
             or not _serves_a_request(frame)
         ):
             return

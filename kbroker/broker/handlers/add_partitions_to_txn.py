@@ -124,6 +124,7 @@ async def _later(
     return _response(results, version)
 
 
+# No fault injection: it only builds the result.
 def _transaction_result(
     transaction: AddPartitionsToTxnTransaction, outcome: Errors, version: int
 ) -> AddPartitionsToTxnResult:

@@ -73,6 +73,7 @@ async def _describe(
         )
 
 
+# No fault injection: it only names the directory in the response.
 def _path(directory: LogDir) -> str:
     return os.path.abspath(directory.path)
 

@@ -312,6 +312,7 @@ class _Answer:
         hashes = dict(zip(indexes, (yield from converted(entries, _hash_code)), strict=True))
         return scala_set_order(entries, lambda entry: hashes[entry.partition_index])
 
+    # No fault injection: the methods that it calls catch the errors.
     def add_missing(self, name: str | bytes) -> None:
         """Add the error for a name or an id that no topic has."""
         if isinstance(name, bytes):

@@ -65,6 +65,7 @@ def _measure(response: Message) -> Steps[None]:
             yield 1 + sum(map(len, _struct_lists(result)))
 
 
+# No fault injection: it is a part of encoding the whole response.
 def _struct_lists(struct: Any) -> list[list[Any]]:
     from kbroker.wire.freeing import struct_arrays  # a start does without it
 

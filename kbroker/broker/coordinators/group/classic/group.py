@@ -323,6 +323,7 @@ class ClassicGroup:
 
     # --- protocols
 
+    # No fault injection: it is the middle of a change of the members.
     def _count(self, member: Member, change: int) -> None:
         for name in _named_once(member.protocols):
             self._supported[name] = self._supported.get(name, 0) + change
