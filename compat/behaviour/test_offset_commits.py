@@ -141,9 +141,9 @@ def test_one_offset_fetch_returns_the_offsets_of_several_groups(
         groups=[OffsetFetchRequestGroup(group_id=group, topics=None) for group in groups]
     )
     response = raw.ask(request, Prefer(8), OffsetFetchResponse)
-    assert [g.group_id for g in response.groups] == groups
-    found = [g.topics[0].partitions[0].committed_offset for g in response.groups]
-    assert found == [0, 1, 2]
+    # Clients match the groups by id, and older releases list them in the order of a hash map.
+    found = [(g.topics[0].partitions[0].committed_offset, g.group_id) for g in response.groups]
+    assert sorted(found) == list(enumerate(groups))
 
 
 @pytest.mark.skipif(10 not in versions(OffsetCommitRequest), reason="the release has no version 10")

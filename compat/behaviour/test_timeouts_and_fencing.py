@@ -149,8 +149,10 @@ def test_a_timed_out_transaction_is_aborted_and_its_producer_fenced(
         # The producer may continue with a new epoch, as no other has replaced it (KIP-588).
         assert (answer.error_code, answer.producer_id) == (0, before[0])
         assert answer.producer_epoch > before[1]
-    else:
+    elif serves(raw, InitProducerIdRequest, 4):
         assert_error(answer.error_code, ErrorCode.PRODUCER_FENCED)
+    else:
+        assert_error(answer.error_code, ErrorCode.INVALID_PRODUCER_EPOCH)
     again = new_producer(name)
     assert again.id == before[0]
     assert again.epoch > max(before[1], answer.producer_epoch)

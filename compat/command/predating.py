@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from kbroker.common.releases.release import RELEASES
 from kbroker.compat.differential.peer import names_version
 from kbroker.compat.differential.run import KEYS, by_name, paired
-from kbroker.compat.reports.results import Outcome
+from kbroker.compat.reports.results import ORDER, Outcome
 from kbroker.config.topic import topic_keys
 
 from .fairness import differing_fields, renumbered
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
     from .target import Target
 
+SLIGHT = ("error_message", ORDER)  # the ends of paths
 # Rules that Kafka added without a version of their own, before its oldest recording. Each has an
 # API version that only brokers with the rule serve, and a pattern for "CHECK: STEP = EXPECTED".
 RULES = {
@@ -142,10 +143,10 @@ def as_recorded(
         pair = responses.get((difference.step, difference.api, difference.version))
         if pair is None:
             return ""
-        # Another text does not matter, unless it is all that differs.
-        is_wording = all(one.path.endswith("error_message") for one in difference.fields)
+        # Another text or order does not matter, unless it is all that differs.
+        is_slight = all(one.path.endswith(SLIGHT) for one in difference.fields)
         _, fields = differing_fields(*pair)
-        if any(is_wording or not one.path.endswith("error_message") for one in fields):
+        if any(is_slight or not one.path.endswith(SLIGHT) for one in fields):
             return ""
         return f"the broker predates a rule, and responds as {software} does"
 

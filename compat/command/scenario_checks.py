@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat.compare import ABSENT, CLOSED, FRAMES, NOTE, SILENT
 from kbroker.compat.differential.peer import Entry, NoAnswer, RepeatedStep
 from kbroker.compat.differential.run import KEYS, by_name, paired
+from kbroker.compat.kit.producers import BUMPING_END_VERSION
 from kbroker.compat.reports.areas import area_of_api
 from kbroker.compat.reports.circumstances import error_codes
 from kbroker.compat.reports.history import READS, History
@@ -202,6 +203,8 @@ def _leaves_another_state(theirs: Entry, ours: Entry | None, difference: Differe
     """Return whether a step that is not judged may have had another effect than on Kafka."""
     if theirs.api == NOTE or READS.match(theirs.api):
         return False
+    if ours and ours.api == "EndTxn" and ours.sent_version < BUMPING_END_VERSION <= ours.version:
+        return True
     if ours and not ours.why_not_sent:
         return difference is not None and _has_other_effect(difference)
     if ours and ours.why_not_sent.endswith(IS_REFUSED):  # no other step sees that topic
