@@ -78,7 +78,10 @@ SEE_SETTINGS = {
         r"produce|Produce|timestamp|codecs|offsets"
     ),
     r"(compression\.type|log\.cleanup\.policy)": r"produce|Produce|Fetch|ListOffsets|^[bc]\w+\.",
-    r"num\.partitions|default\.replication": r"CreateTopics|topics|auto_created|^streams_",
+    r"num\.partitions|default\.replication": (
+        r"CreateTopics|topics|auto_created|^streams_|describes_its_own_configs"
+    ),
+    r"offsets\.topic\.num": r"describes_its_own_configs",
     r"log\.(?!retention\.check)|message\.max|min\.in|unclean": r"^(behaviour|clients)\..*config",
 }
 SEE_THE_FEATURES = r"^features\.|ApiVersions"
