@@ -34,6 +34,7 @@ RULES = {
     "the verification of transactional writes (KIP-890)": (
         ("TxnOffsetCommit", 4),
         r"not_added_to_the_transaction|/(Produce|TxnOffsetCommit)/.* not added"
+        r"|/TxnOffsetCommit/.* = .*INVALID_PRODUCER_ID_MAPPING"
         r"|^transactions\.records/.* first = \[-1\]",  # which repeats the batch before it
     ),
     "capping min.insync.replicas at the replication factor (KIP-966)": (

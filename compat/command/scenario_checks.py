@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 
 # Scenarios that go through all APIs, and in which one API does not build on another.
 INDEPENDENT = re.compile(r"(boundaries|twice|frames)\.")
+OF_THE_LOG = re.compile(r"\.(\w+_watermark|(last_stable_|end_|log_start_)?offset)$")
 SECURED = ("acls.", "logins.", "rights.", "topic_ids.")  # these need a login
 
 
@@ -80,7 +81,7 @@ def scenario_checks(
     replaced: dict[str, str] = {}  # remarks, by check
     for key, entry in theirs.items():
         check, difference = checks[_id(scenario.name, entry)], differences.get(key)
-        scope = entry.api if is_independent else ""
+        scope = _builds_on(entry, difference) if is_independent else ""
         exemption = offer.lacks(entry.api, entry.version)
         step = ours.get(key)
         if step and step.sent_as is not None and stands_in(step, difference):
@@ -197,6 +198,12 @@ def _why_not_reached(
         after=earlier.label if earlier else "",
     )
     return verdict("", stopped or f"a preparation failed at {last.api or 'its start'}", failed)
+
+
+def _builds_on(entry: Entry, difference: Difference | None) -> str:
+    """Return the API whose earlier steps can explain a difference in an INDEPENDENT scenario."""
+    is_of_the_log = difference and all(OF_THE_LOG.search(one.path) for one in difference.fields)
+    return "Produce" if is_of_the_log else entry.api
 
 
 def _leaves_another_state(theirs: Entry, ours: Entry | None, difference: Difference | None) -> bool:

@@ -18,7 +18,9 @@ from kbroker.compat.differential.secured import (
     secured_broker,
 )
 from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.waiting import until
 from kbroker.compat.raw import RawClient
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 from .running import compat
 
@@ -37,6 +39,8 @@ def start(request):
     def started(broker):
         request.addfinalizer(broker.wipe)
         broker.start()
+        with RawClient(broker.host, broker.port) as raw:  # 3.4 responds before it lists itself
+            until(lambda: raw.ask(MetadataRequest(topics=[]), 4, MetadataResponse).brokers)
         return broker
 
     return started
