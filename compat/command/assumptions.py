@@ -79,9 +79,9 @@ SEE_SETTINGS = {
     ),
     r"(compression\.type|log\.cleanup\.policy)": r"produce|Produce|Fetch|ListOffsets|^[bc]\w+\.",
     r"num\.partitions|default\.replication": (
-        r"CreateTopics|topics|auto_created|^streams_|describes_its_own_configs"
+        r"CreateTopics|topics|auto_created|^streams_|describes_its_own"
     ),
-    r"offsets\.topic\.num": r"describes_its_own_configs",
+    r"offsets\.topic\.num": r"describes_its_own",
     r"log\.(?!retention\.check)|message\.max|min\.in|unclean": r"^(behaviour|clients)\..*config",
 }
 SEE_THE_FEATURES = r"^features\.|ApiVersions"

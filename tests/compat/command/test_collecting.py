@@ -122,11 +122,11 @@ def test_the_brokers_settings_keep_a_test_from_starting_or_excuse_it(session):
     ]
 
 
-def test_a_feature_that_the_broker_does_not_list_counts_as_off_and_excuses_a_difference():
-    # Apache Kafka leaves a feature at level 0 out of its finalized features.
+def test_a_feature_that_is_off_excuses_a_difference_and_one_that_the_broker_predates_does_not():
     levels = {name: level for name, level in LEVELS.items() if name != "share.version"}
     check = differing("behaviour.share_groups/test_a", Difference(step=""))
-    found = doubts(features=levels).reconsidered(check)
+    assert doubts(features=levels).reconsidered(check).outcome == "different"
+    found = doubts(features=levels | {"share.version": 0}).reconsidered(check)
     assert (found.outcome, found.reason) == ("not judged", "assumes share.version at level 1")
 
 

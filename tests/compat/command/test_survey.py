@@ -126,3 +126,7 @@ def test_a_failed_listing_costs_only_what_it_lists(survey, failure):
     }
     assert list(survey(responses | {"ListGroups": failure}).settings) == ["a"]
     assert survey(responses | {"DescribeConfigs": failure}).foreign_names == {"readers"}
+
+
+def test_a_supported_feature_that_is_not_finalized_is_at_level_0(survey):
+    assert survey({"ApiVersions": {"supported_features": [{"name": "a"}]}}).features == {"a": 0}
