@@ -23,16 +23,18 @@ from __future__ import annotations
 import inspect
 import os
 import sys
+import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import partial
 from importlib.machinery import ModuleSpec, PathFinder
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
+    from collections.abc import Callable, Generator, Sequence
     from types import ModuleType
 
     from pluggy import Result
@@ -52,6 +54,7 @@ NO_BROKER = (
 )
 # The function of kbroker.testing whose arguments the marker takes, by fixture.
 STARTS = {"kafka": "broker", "kafka_cluster": "cluster"}
+BEGAN = "kbroker_run_began_s"  # in the input of a worker of pytest-xdist
 SERIES = "kbroker-series"  # the name under which a run's `_Series` is registered as a plugin
 
 
@@ -174,6 +177,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(series := _Series(), SERIES)
     config.add_cleanup(series.discard)
     config.pluginmanager.register(_Judge())
+    config.pluginmanager.register(_Outcomes(config))
     if config.option.kafka_keep_dir or _has_variables():
         _set_keep_dir(config)
     config.addinivalue_line(
@@ -230,6 +234,49 @@ def pytest_runtest_call() -> Iterator[None]:
         pass_on_logs()
 
 
+class _Outcomes:
+    """Has a report made for the failures that pytest tells of only after a broker has stopped."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        from kbroker.local.current_run import RUN
+
+        self._run = RUN
+        if RUN.test is None:  # else this is a session inside a test
+            RUN.began_s = getattr(config, "workerinput", {}).get(BEGAN, time.time())
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_configure_node(self, node: Any) -> None:
+        node.workerinput[BEGAN] = self._run.began_s
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Iterator[None]:
+        outer, self._run.test = self._run.test, item.nodeid
+        yield
+        self._run.test = outer
+        if _may_have_brokers():  # an interrupted test has no report
+            from kbroker.testing.report import drop_held_reports
+
+            drop_held_reports()
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_fixture_setup(self, request: Any) -> None:
+        """Watch the fixture's teardown. No hook gets its error before all fixtures have ended."""
+        if _may_have_brokers():
+            add = request.addfinalizer
+            request.addfinalizer = lambda finalizer: add(partial(_finalize, finalizer))
+
+
+def _finalize(finalizer: Callable[[], object]) -> None:
+    __tracebackhide__ = True
+    try:
+        finalizer()
+    except BaseException as error:
+        from kbroker.testing.report import hold_reports
+
+        hold_reports(error)
+        raise
+
+
 class _Judge:
     """Puts what the brokers and their checkers have seen into the report of each test."""
 
@@ -261,12 +308,13 @@ class _Judge:
         outcome = yield
         if outcome.excinfo or not _may_have_brokers():
             return
-        from kbroker.testing.report import sections
+        from kbroker.testing.report import drop_held_reports, sections
         from kbroker.testing.verdicts import verdicts
 
         report, texts = outcome.get_result(), self._findings.pop(item, [])
         if report.failed:
             report.sections.extend(sections(item.nodeid))
+        drop_held_reports()
         # Also for an expected failure, whose teardown must not fail for the same.
         if not report.passed:
             explanations = filter(None, [each.explain() for each in verdicts()])

@@ -21,7 +21,7 @@ def error_codes(response: Any) -> list[int]:
 def _collect(structs: list[Any], found: list[int]) -> None:
     if len(structs) > _SHORT_LIST_MAX and not _has_error(structs):
         return
-    codes, lists = _error_fields(structs[0].__class__)
+    codes, lists = error_fields(structs[0].__class__)
     for struct in structs:
         for field in codes:
             if code := getattr(struct, field):
@@ -32,7 +32,7 @@ def _collect(structs: list[Any], found: list[int]) -> None:
 
 
 def _has_error(structs: list[Any]) -> bool:
-    codes, lists = _error_fields(structs[0].__class__)
+    codes, lists = error_fields(structs[0].__class__)
     if any(any(map(attrgetter(field), structs)) for field in codes):
         return True
     for field in lists:
@@ -43,7 +43,7 @@ def _has_error(structs: list[Any]) -> bool:
 
 
 @cache
-def _error_fields(kind: Any) -> tuple[list[str], list[str]]:
+def error_fields(kind: Any) -> tuple[list[str], list[str]]:
     """Return the fields that are error codes, and the lists whose items contain some."""
     codes = [name for name, *_ in kind.FIELDS if name.endswith("error_code")]
     lists = [
@@ -51,6 +51,6 @@ def _error_fields(kind: Any) -> tuple[list[str], list[str]]:
         for name, of_type, *_ in kind.FIELDS
         if isinstance(of_type, tuple)
         and isinstance(of_type[0], type)
-        and any(_error_fields(of_type[0]))
+        and any(error_fields(of_type[0]))
     ]
     return codes, lists

@@ -105,7 +105,8 @@ def _services(arguments: argparse.Namespace, manifest: Manifest) -> Hosted:
         registry=f"{HOST}:0" if manifest.has_registry else None,
     )
     # Only the console knows this login, so nobody reads the schemas without its token.
-    return Hosted(options, {}, registry_login=f"console:{secrets.token_hex(16)}".encode())
+    login = f"console:{secrets.token_hex(16)}".encode()
+    return Hosted(options, {}, registry_login=login, opened=manifest)
 
 
 async def _serve(services: Hosted, manifest: Manifest, directory: str) -> None:

@@ -133,7 +133,7 @@ class KafkaNode(Kafka):
         """Stop the node cleanly, like SIGTERM, after moving its leaderships away."""
         self._check_own(node)
         running, self._running = self._there, None
-        self._tell_hub("freeze")
+        self._tell_hub("freeze", operation="stop")
         running.stop()
         self._tell_hub("ended")
 
@@ -141,14 +141,14 @@ class KafkaNode(Kafka):
         """Kill the node, like SIGKILL."""
         self._check_own(node)
         running, self._running = self._there, None
-        self._tell_hub("freeze")
+        self._tell_hub("freeze", operation="kill")
         running.kill()
         self._tell_hub("ended")
 
     def pause(self, node: int | None = None) -> None:
         """Freeze the node, like SIGSTOP. It keeps its connections but does not respond."""
         self._check_own(node)
-        self._tell_hub("freeze")
+        self._tell_hub("freeze", operation="pause")
         self._there.pause()
 
     def resume(self, node: int | None = None) -> None:
@@ -165,8 +165,8 @@ class KafkaNode(Kafka):
         if node not in (None, self.id):
             raise InvalidArgument(f"This is node {self.id}. Ask the cluster for node {node!r}.")
 
-    def _tell_hub(self, what: str) -> None:
-        self._remote.call(what, {"node": self.id})
+    def _tell_hub(self, what: str, **more: str) -> None:
+        self._remote.call(what, {"node": self.id, **more})
 
     def end(self) -> None:
         """Tear the node down after the test. Raises BrokerFailed if it had failed."""

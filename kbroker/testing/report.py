@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import os
+import sys
+import traceback
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.harness.control.errors import ControlError
+from kbroker.local.current_run import RUN
+from kbroker.local.kept_files import NOT_KEPT, discard, publish
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -17,6 +22,18 @@ PATIENCE_S: Final = 5.0
 REPORT_PATIENCE_S: Final = 10.0  # longer than the hub waits for its nodes
 
 _running: dict[Remote, Reporter] = {}
+_held: dict[Remote, _Draft] = {}  # until the runner knows whether the test has failed
+
+
+class _Draft(NamedTuple):
+    """A report whose file, if it has one, is still hidden."""
+
+    title: str
+    lines: list[str]
+    pending: str | None = None
+
+    def published(self) -> list[str]:
+        return [*self.lines, publish(self.pending, RUN.began_s)] if self.pending else self.lines
 
 
 @dataclass(slots=True)
@@ -27,26 +44,45 @@ class Reporter:
     title: str
     keep_dir: str | None
     has_kept: bool = False
+    test: str = ""  # that has started the broker, for a failure without a name
 
     def lines(self, failed_test: str | None = None) -> list[str]:
         """Return the report. With a `keep_dir` and a test's name, even "", also keep the data."""
-        lines: list[str] = []
+        return self.draft(failed_test).published()
+
+    def draft(self, failed_test: str | None) -> _Draft:
         has_failed = failed_test is not None
         try:
-            lines += self.remote.call("report", {"has_failed": has_failed}, REPORT_PATIENCE_S)
-            if has_failed and self.keep_dir is not None:
-                self.has_kept = True
-                about = {"test": failed_test, "report": "\n".join(lines)}
-                lines.append(self.remote.call("keep", {"directory": self.keep_dir, **about}))
+            lines = self.remote.call("report", {"has_failed": has_failed}, REPORT_PATIENCE_S)
         except ControlError as error:
-            lines.append(f"The state of the broker is not known. {error}")
-        return lines
+            return _Draft(self.title, [f"The state of the broker is not known. {error}"])
+        if not has_failed or self.keep_dir is None:
+            return _Draft(self.title, lines)
+        self.has_kept = True
+        about = {
+            "test": failed_test or self.test,
+            "report": "\n".join(lines),
+            "run_began_s": RUN.began_s,
+        }
+        try:
+            pending = self.remote.call("keep", {"directory": self.keep_dir, **about})
+        except ControlError as error:
+            return _Draft(self.title, [*lines, f"{NOT_KEPT} {error}"])
+        return _Draft(self.title, lines, pending)
 
-    def keep_at_end(self) -> str:
+    def hold(self) -> None:
+        """Report now, since the broker may be gone when the test's outcome is known."""
+        if RUN.test is not None and self.remote not in _held:
+            _held[self.remote] = self.draft(RUN.test)
+
+    def keep_at_end(self, test: str = "") -> str:
         """Keep the data for a failure that no test runner has reported. Return the text, or ""."""
         if self.keep_dir is None or self.has_kept:
             return ""
-        return "\n".join([self.title, *self.lines("")])
+        if RUN.test is not None:  # the test may expect this failure
+            self.hold()
+            return ""
+        return "\n".join([self.title, *self.lines(test)])
 
 
 @contextmanager
@@ -57,7 +93,7 @@ def reporting(remote: Remote, bootstrap: str, keep_dir: str | None) -> Iterator[
     try:
         yield
     except BaseException as error:
-        if _is_failure(error) and (text := reporter.keep_at_end()):
+        if _is_failure(error) and (text := reporter.keep_at_end(_calling_test())):
             error.add_note(text)
         raise
     finally:
@@ -74,9 +110,31 @@ def reporter_of(remote: Remote) -> Reporter:
 
 def sections(failed_test: str | None = None) -> Iterator[tuple[str, str]]:
     """Yield a title and a text for each broker or cluster that has something to report."""
-    for reporter in list(_running.values()):
-        if lines := reporter.lines(failed_test):
-            yield reporter.title, "\n".join(lines)
+    drafts = {remote: _held.pop(remote) for remote in list(_held)}
+    for remote, reporter in list(_running.items()):
+        drafts[remote] = drafts.get(remote) or reporter.draft(failed_test)
+    for draft in drafts.values():
+        if lines := draft.published():
+            yield draft.title, "\n".join(lines)
+
+
+def hold_reports(error: BaseException) -> None:
+    """Report on all brokers for the next call of `sections`, if `error` is a failure."""
+    for reporter in list(_running.values()) if _is_failure(error) else ():
+        reporter.hold()
+
+
+def drop_held_reports() -> None:
+    while _held:
+        if pending := _held.popitem()[1].pending:
+            discard(pending)
+
+
+def _calling_test() -> str:
+    """Return the name of the test function on the stack, or else of the program."""
+    codes = (frame.f_code for frame, _ in traceback.walk_stack(sys._getframe()))
+    names = (each.co_qualname for each in codes if each.co_name.startswith("test"))
+    return next(names, os.path.basename("".join(sys.argv[:1])))
 
 
 def _is_failure(error: BaseException) -> bool:

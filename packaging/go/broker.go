@@ -14,6 +14,7 @@ import (
 	"errors"
 	"log"
 	"os"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -57,7 +58,7 @@ func Start(t testing.TB, options ...Option) *Broker {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	b, err := New(ctx, options...)
+	b, err := newForTest(ctx, t.Name(), options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,6 +77,10 @@ func Start(t testing.TB, options ...Option) *Broker {
 // New starts a broker that the caller closes, for example in TestMain. The broker gets the
 // environment and the working directory that the process has now.
 func New(ctx context.Context, options ...Option) (*Broker, error) {
+	return newForTest(ctx, "", options)
+}
+
+func newForTest(ctx context.Context, test string, options []Option) (*Broker, error) {
 	b, err := start(ctx, with(fields{}, options))
 	if err != nil {
 		// A test may expect the error, whose inputs are not known.
@@ -93,7 +98,9 @@ func New(ctx context.Context, options ...Option) (*Broker, error) {
 func start(ctx context.Context, params fields) (*Broker, error) {
 	program, _ := params["program"].(string)
 	delete(params, "program")
-	params["environment"] = environment()
+	variables := environment()
+	variables["KBROKER_TEST_NAME"] = test
+	params["environment"] = variables
 	if directory, err := os.Getwd(); err == nil { // else a test has removed it
 		params["directory"] = directory
 	}
@@ -195,7 +202,7 @@ func (b *Broker) ReportOnFailure(t testing.TB) {
 	t.Helper()
 	t.Cleanup(func() {
 		t.Helper()
-		if !t.Failed() || b.closed.Load() {
+		if !(t.Failed() || isPanicking()) || b.closed.Load() {
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -207,6 +214,22 @@ func (b *Broker) ReportOnFailure(t testing.TB) {
 			t.Log(text)
 		}
 	})
+}
+
+// isPanicking tells a cleanup that its test has panicked. The package testing marks the test as
+// failed only after the cleanups, and recover works only in a deferred function itself.
+func isPanicking() bool {
+	callers := make([]uintptr, 64)
+	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers)])
+	for {
+		frame, more := frames.Next()
+		if frame.Function == "runtime.gopanic" {
+			return true
+		}
+		if !more {
+			return false
+		}
+	}
 }
 
 func (b *Broker) log(format string, values ...any) {

@@ -10,6 +10,7 @@ import (
 	"math"
 	"net"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -178,6 +179,17 @@ func TestTheHandleOfANodeActsOnThatNodeAlone(t *testing.T) {
 	check(node.Kill(ctx))
 	nodes := must(kafka.Status(ctx)).Nodes
 	equal(t, []string{nodes[0].State, nodes[1].State, nodes[2].State}, []string{"running", "stopped", "running"})
+}
+
+func TestATestThatPanicsKeepsItsData(t *testing.T) {
+	if os.Getenv("PANIC") != "" {
+		kbroker.Start(t, kbroker.Topics("orders"))
+		panic("a bug")
+	}
+	command := exec.Command(os.Args[0], "-test.run="+t.Name())
+	command.Env = append(os.Environ(), "PANIC=1", "KBROKER_TEST_KEEP_DIR="+t.TempDir())
+	output, _ := command.CombinedOutput()
+	contains(t, string(output), "panic: a bug", "orders: 0 records", "-"+t.Name()+"-")
 }
 
 func TestOnlyAFailedTestLogsTheReportAndEachClosesItsBroker(t *testing.T) {

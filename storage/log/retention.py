@@ -45,12 +45,16 @@ def delete_old_segments(log: Log, now_ms: int, high_watermark: int | None = None
 
 
 def retention(
-    log: Log, now_ms: int, high_watermark: int | None = None
+    log: Log,
+    now_ms: int,
+    high_watermark: int | None = None,
+    on_deleting: Callable[[int, int | None], None] | None = None,
 ) -> Iterator[Callable[[], None]]:
     """Do the work of `delete_old_segments`, and yield the steps that may run in a thread.
 
     The log stays in use meanwhile. If it has changed under the segments, the next call continues.
     The caller takes the log offline if a step raises a DiskError other than DiskFull.
+    `on_deleting` gets the new log start offset, and the newest timestamp if the reason is age.
     """
     if log.offline_error is not None:
         raise log.offline_error
@@ -75,6 +79,10 @@ def retention(
             plan = _save_producers(log, outlived)
             if plan is not None and not (yield from _unchanged_by(log, plan.run)):
                 return
+            if on_deleting is not None and rule is not _below_log_start:
+                with outlived[-1].briefly_open():
+                    newest_ms = outlived[-1].largest_timestamp() if rule is _over_age else None
+                on_deleting(log.end_of(outlived[-1]), newest_ms)
             increment_log_start_offset(log, log.end_of(outlived[-1]))
             for segment in outlived:
                 discard_segment(log, segment, now_ms)

@@ -205,7 +205,7 @@ async def auto_create(
         for notify in ctx.services.on_auto_creation:
             for each in response.topics:
                 if each.error_code == ErrorCode.NONE:
-                    notify(each.topic_id)
+                    notify(each.topic_id, each.name)
         return response
 
     # Only the wait can fail, since a failed creation is a response.

@@ -11,12 +11,15 @@ removed, and checkpoints written, in a thread.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 import trio
 
 from kbroker.common import descriptors
 from kbroker.common.containment import contain, contained
+from kbroker.common.events import LISTENER, note_event
+from kbroker.common.text import count_text
 from kbroker.storage.errors import DiskError, DiskFull
 from kbroker.storage.log.retention import retention
 from kbroker.turns.driver import Turns
@@ -35,6 +38,7 @@ if TYPE_CHECKING:
 DELETION_POLL_MS = 1000
 CHANGES_MAX = 2_000_000  # that a checkpoint collects in turns
 NEVER_S = 10.0 * 365 * 86_400  # an interval longer than this is never reached
+_YEAR_MS = 365 * 86_400_000
 
 
 class Maintenance:
@@ -117,8 +121,9 @@ class Maintenance:
     async def _delete_old_segments_of(self, partition: Partition) -> None:
         start_offset = partition.log_start_offset
         opened = partition.log
+        note = partial(_note_deletion, partition) if LISTENER.get() else None
         try:
-            for sync in retention(opened, self._clock.wall_ms(), partition.high_watermark):
+            for sync in retention(opened, self._clock.wall_ms(), partition.high_watermark, note):
                 with opened.offline_after_error(but_disk_full=True):
                     await trio.to_thread.run_sync(sync)
         except DiskError as error:
@@ -208,3 +213,16 @@ class Maintenance:
             except Exception as error:
                 contain(error, "a background write")
         await trio.lowlevel.checkpoint()
+
+
+def _note_deletion(partition: Partition, end_offset: int, newest_ms: int | None) -> None:
+    config, count = partition.log.config, end_offset - partition.log_start_offset
+    if not partition.is_leader or count <= 0:
+        return
+    why = f"the log was larger than retention.bytes={config.retention_bytes}"
+    if newest_ms is not None:
+        why = f"the timestamp {newest_ms} was older than retention.ms={config.retention_ms}"
+        if newest_ms < _YEAR_MS:
+            why += ". It is in 1970: timestamps are in milliseconds, not seconds"
+    what = f"{count_text(count, 'offset')} of {partition.topic}-{partition.index}"
+    note_event("retention", f"deleted the records at {what}, because {why}", partition.topic)

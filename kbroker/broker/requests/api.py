@@ -44,6 +44,7 @@ class Api:
     advertised_min_version: int
     is_advertised: bool  # listed in ApiVersions
     rule: str  # who may send it: `module:function` in access_rules/, OPEN or IN_HANDLER
+    is_read_only: bool = False  # it changes no data, except that it may create a missing topic
 
     @property
     def name(self) -> str:

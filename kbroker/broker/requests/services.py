@@ -114,8 +114,8 @@ class Services(NodeServices):
     conversions: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
     validations: Validations = field(default_factory=Validations)
     refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
-    # Each is called with the id of a topic that was created automatically.
-    on_auto_creation: list[Callable[[bytes], None]] = field(default_factory=list)
+    # Each is called with the id and name of a topic that was created automatically.
+    on_auto_creation: list[Callable[[bytes, str], None]] = field(default_factory=list)
 
     @property
     def groups(self) -> GroupCoordinator:

@@ -20,6 +20,7 @@ import trio
 from kbroker.broker.requests.delayed import DelayedCoroutine, DelayedOperation
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.common.containment import contain
+from kbroker.common.events import note_event
 
 from .connection_state import (
     CLOSED,
@@ -264,6 +265,7 @@ class Connection:
         """Log the error that ends the connection, and close it. Implements Owner."""
         if isinstance(error, CloseConnection):
             log.info("closing the connection %s: %s", self.info.connection_id, error)
+            note_event("connection", f"{self.info.peer_host} to {self.info.listener}: {error}")
         elif not isinstance(error, DISCONNECTED):  # the peer may disconnect at any time
             contain(error, f"the connection {self.info.connection_id}", log)
         self.close()

@@ -10,6 +10,7 @@ import logging
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from kbroker.common.events import note_event
 from kbroker.security.authentication.errors import AuthenticationError
 
 from .connection import DISCONNECTED
@@ -51,6 +52,9 @@ class Securing:
                     connection.principal = tls.principal(certificate)
             except AuthenticationError as error:
                 log.info("closing the connection %s: %s", connection.connection_id, error)
+                note_event(
+                    "connection", f"{connection.peer_host} to {connection.listener}: {error}"
+                )
                 return None
             except DISCONNECTED:
                 return None

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 SHARE_APIS: Final = ("ShareFetch", "ShareAcknowledge")
 # By AcknowledgeType. The type 0 only says that an offset has no record.
-_VERBS: Final[dict[int, Verb]] = {1: "accepted", 2: "released", 3: "rejected", 4: "renewed"}
+VERBS: Final[dict[int, Verb]] = {1: "accepted", 2: "released", 3: "rejected", 4: "renewed"}
 
 
 class Acknowledgement(NamedTuple):
@@ -33,6 +33,6 @@ def ranges_in(request: ShareFetchRequest | ShareAcknowledgeRequest) -> Iterator[
                 first, types = batch.first_offset, batch.acknowledge_types
                 for kind, run in groupby(types):
                     end = first + len(list(run)) if types[1:] else batch.last_offset + 1
-                    if kind in _VERBS:
-                        yield Acknowledgement(where, first, end, _VERBS[kind])
+                    if kind in VERBS:
+                        yield Acknowledgement(where, first, end, VERBS[kind])
                     first = end

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, NotRequired, Protocol, TypeAlias, TypedDi
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Packed
 
-    from .journal import Dropped
+    from .journal import Dropped, PackedEntry
     from .messages import Fields
 
     class AgentStatus(TypedDict):
@@ -101,10 +101,10 @@ class Calls(Protocol):
 
     async def requests(
         self, *, wanted: tuple[Any, ...], failed: bool | None, last: int | None
-    ) -> tuple[list[Fields], Dropped]:
+    ) -> tuple[list[PackedEntry], Dropped]:
         """Return the recent client requests that match `wanted`, a `Filter` as a plain tuple."""
 
-    async def hand_over_requests(self) -> tuple[list[Fields], Dropped]:
+    async def hand_over_requests(self) -> tuple[list[PackedEntry], Dropped]:
         """Return all entries of the node's log of recent client requests, and empty it."""
 
     async def observed(self, *, until_s: float) -> Observed:

@@ -1,7 +1,8 @@
-"""The report of a failed test: the last errors, the refused batches, the topics and the groups."""
+"""The report of a failed test: errors, nodes that are down, deletions, topics and groups."""
 
 from __future__ import annotations
 
+from collections import Counter
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
@@ -18,17 +19,19 @@ from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, of
 from kbroker.common.text import count_text, printable
 
 from .errors import ControlError
-from .operations import perform
+from .operations.requests import find_entries
+from .targets import Filter
 
 if TYPE_CHECKING:
     from kbroker.client.admin.groups import GroupDescription
     from kbroker.client.cluster import Cluster, Topic, TopicPartition
 
     from .hub import Hub
-    from .messages import Fields
+    from .journal import Entry
 
 REQUESTS_MAX: Final = 200
 LINES_MAX: Final = 20  # of each part
+EVENT_LINES_MAX: Final = 5  # of each kind
 COUNTED_MAX: Final = 10_000  # offsets of a topic; a larger one is not read
 PATIENCE_S: Final = 5.0
 
@@ -38,7 +41,13 @@ async def report_lines(hub: Hub, *, has_failed: bool = True) -> list[str]:
 
     Unless a test has failed, topics alone make no report: programs take an empty one for health.
     """
-    parts = {"last errors": _errors, "topics": _topics, "groups": _groups}
+    parts = {
+        "nodes": _nodes,
+        "last errors": _errors,
+        "timers": _expired,
+        "topics": _topics,
+        "groups": _groups,
+    }
     late = f"The brokers did not respond in {PATIENCE_S:g} s."
     found = {name: [f"The state of the {name} is not known. {late}"] for name in parts}
 
@@ -57,28 +66,75 @@ async def report_lines(hub: Hub, *, has_failed: bool = True) -> list[str]:
     return [printable(line) for lines in found.values() for line in lines]
 
 
+async def absent_nodes(hub: Hub) -> dict[int, str]:
+    """Return the state of each node that does not run normally."""
+    return {
+        node.id: "killed" if node.is_killed else each["state"]
+        for node, each in (await hub.statuses()).items()
+        if each["state"] != "running"
+    }
+
+
+async def _nodes(hub: Hub) -> list[str]:
+    return [
+        f"Node {node} was killed by the test." if state == "killed" else f"Node {node} is {state}."
+        for node, state in (await absent_nodes(hub)).items()
+    ]
+
+
 async def _errors(hub: Hub) -> list[str]:
-    found = await perform(hub, "requests", {"failed": True, "last": REQUESTS_MAX})
-    runs = groupby(_describe(each) for each in found["requests"] if not _is_normal(each))
-    lines = [f"{len(list(run))} x {text}" for text, run in runs]
-    refused = list(hub.refused_batches)
-    return _titled("Last errors:", lines[-LINES_MAX:]) + _titled("Refused batches:", refused)
+    entries, _ = await find_entries(hub, Filter(), True, REQUESTS_MAX)
+    lines = []
+    for texts, run in groupby(filter(None, map(_describe, entries))):
+        count = len(list(run))
+        lines += [f"{count} x {text}" for text in texts]
+    return [
+        *_titled("Last errors:", lines[-LINES_MAX:]),
+        *_titled("Refused batches:", _events(hub, "batch")),
+        *_titled("Closed connections:", _events(hub, "connection")),
+        *_titled("Refused by the schema registry:", _events(hub, "registry")),
+    ]
+
+
+async def _expired(hub: Hub) -> list[str]:
+    await hub.statuses()  # a node's response follows its earlier events
+    timeouts = _titled("Timeouts:", _events(hub, "timeout"))
+    return timeouts + _titled("Retention:", _events(hub, "retention"))
+
+
+def _events(hub: Hub, kind: str) -> list[str]:
+    counts = Counter(each.text for each in hub.history.of(kind))
+    lines = [text if count == 1 else f"{count} x {text}" for text, count in counts.items()]
+    earlier = len(lines) - EVENT_LINES_MAX
+    return [*lines[earlier:], f"and {earlier} before these"] if earlier > 0 else lines
 
 
 def _titled(title: str, lines: list[str]) -> list[str]:
     return [title, *(f"  {each}" for each in lines)] if lines else []
 
 
-def _is_normal(request: Fields) -> bool:
-    """Return True for the first JoinGroup of a member, which only asks for an id (KIP-394)."""
-    return request["errors"] == ["MEMBER_ID_REQUIRED"] and not request["faults"]
+def blamed(entry: Entry) -> dict[str, list[str]]:
+    """Return each error of a failed request, with the groups and topics that have it."""
+    if entry.errors == ["MEMBER_ID_REQUIRED"] and not entry.faults:
+        return {}  # the first JoinGroup of a member only asks for an id (KIP-394)
+    groups, found = entry.named("group"), {}
+    for error in entry.errors or [entry.outcome]:
+        names = sorted({name for each, name, *_ in entry.failed_parts if name and each == error})
+        is_group_named = not set(groups).isdisjoint(names)
+        found[error] = names if is_group_named else groups + (names or entry.named("topic"))
+    return found
 
 
-def _describe(request: Fields) -> str:
-    what = " ".join([request["api"], *request["groups"], *request["topics"]])
-    how = ", ".join(request["errors"]) or request["outcome"]
-    rules = "".join(f" (fault rule {each})" for each in request["faults"])
-    return f"{what} from {request['client_id']} to node {request['node']}: {how}{rules}"
+def rules_text(entry: Entry) -> str:
+    return "".join(f" (fault rule {each})" for each in entry.faults)
+
+
+def _describe(entry: Entry) -> list[str]:
+    way = f"from {entry.client_id} to node {entry.node}"
+    return [
+        f"{' '.join([entry.api, *names])} {way}: {error}{rules_text(entry)}"
+        for error, names in blamed(entry).items()
+    ]
 
 
 async def _topics(hub: Hub) -> list[str]:

@@ -189,7 +189,7 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
             if is_first:
                 await _attach_parts(hub)
             return state
-        case "take" | "hold" | "provoke" | "refused" | "failed" | "refused_batch" | "auto_created":
+        case "take" | "hold" | "provoke" | "refused" | "failed" | "event" | "auto_created":
             return await hub.serve_agent(caller, name, arguments)
         case "failures":
             return await hub.known_failures()
@@ -209,14 +209,15 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
         case "clients_finished":
             return None if hub.interceptor is None else await hub.interceptor.end()
         case "freeze":
-            return await _freeze(hub, arguments["node"])
+            return await _freeze(hub, arguments["node"], arguments["operation"])
         case "ended":  # the hub may not have noticed yet that the node's connection is closed
             if arguments["node"] in hub.nodes:
                 hub.nodes[arguments["node"]].call = None
             return None
         case "thaw":
-            if arguments["node"] in hub.nodes:
-                hub.nodes[arguments["node"]].is_frozen = False
+            if (node := hub.nodes.get(arguments["node"])) and node.is_frozen:
+                node.is_frozen = False
+                hub.history.note("test", f"resume(node={node.id})")
             return await hub.publish()
     return await perform(hub, name.removeprefix("/"), arguments)
 
@@ -247,7 +248,7 @@ async def _plant_file(hub: Hub, topics: list[str], seed: str | None) -> None:
     await plant(hub, found)
 
 
-async def _freeze(hub: Hub, node_id: int) -> None:
+async def _freeze(hub: Hub, node_id: int, operation: str) -> None:
     """Save a node's log of recent requests before its process is ended or suspended."""
     node = hub.nodes.get(node_id)
     if node is None:
@@ -256,4 +257,5 @@ async def _freeze(hub: Hub, node_id: int) -> None:
         hub.journal.take_over(*await node.ask(Calls.hand_over_requests))
         if hub.checking is not None:
             await hub.checking.catch_up()
-    node.is_frozen = True
+    node.is_frozen, node.is_killed = True, operation == "kill"
+    hub.history.note("test", f"{operation}(node={node_id})")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import Counter
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -17,6 +17,7 @@ from kbroker.common.releases.release import DEFAULT, NAMES, RELEASES
 
 from .calls import Calls
 from .errors import ControlError, InvalidArgument
+from .history import Event, History
 from .journal import Journal
 from .link import LinkClosed
 from .node import Node, Tunnel, ask_all
@@ -40,7 +41,6 @@ if TYPE_CHECKING:
     from .rules import CountedRule
 
 FAILURES_WAIT_S: Final = 2.0  # for a node that hangs
-REFUSED_BATCHES_MAX: Final = 5
 AUTO_CREATED_MAX: Final = 10_000
 
 
@@ -100,7 +100,7 @@ class Hub:
         # Creates the interceptor that the nodes' keys name, unless one was set before they joined.
         self.make_interceptor: Callable[[Hub, str], RequestInterceptor] | None = None
         self.strict_refusals: Counter[str] = Counter()  # by API and error
-        self.refused_batches = deque[str](maxlen=REFUSED_BATCHES_MAX)
+        self.history = History()
         self.auto_created: set[bytes] = set()  # topic ids, which a restore may bring back
         self.is_read_only = False  # its nodes show the data of a failed test
         self.failures = Failures(current_listener())  # its own and its nodes'; a reset keeps them
@@ -130,7 +130,7 @@ class Hub:
         "join" registers the node, "take" counts a match of a fault rule, "hold" waits until a held
         request is released, "provoke" asks whether to inject a fault into a request, "refused"
         counts a refusal by strict mode, and "failed" reports a contained exception.
-        "refused_batch" and "auto_created" are for the report of a failed test.
+        "event" and "auto_created" are for the report of a failed test.
         """
         if name == "take":
             rule = self.rules.by_id.get(arguments["rule"])
@@ -153,8 +153,8 @@ class Hub:
         if name == "failed":
             self.failures.add(Failure(**arguments))
             return None
-        if name == "refused_batch":
-            self.refused_batches.append(arguments["text"])
+        if name == "event":
+            self.history.add(Event(*arguments["event"]))
             return None
         if name == "auto_created":
             if len(self.auto_created) < AUTO_CREATED_MAX:
@@ -163,8 +163,10 @@ class Hub:
         node_id = arguments["node"]
         if not self.nodes:
             self._take_modes(Modes(*arguments.get("modes", ())))
+        if node_id in self.nodes:
+            self.history.note("test", f"start(node={node_id})")
         node = self.nodes.setdefault(node_id, Node(node_id))
-        node.call, node.is_frozen = call, False
+        node.call, node.is_frozen, node.is_killed = call, False, False
         node.log_dirs, node.metadata_dir, node.keys = arguments.get("storage", ([], "", {}))
         self.nodes = dict(sorted(self.nodes.items()))
         return self._state_for(node)

@@ -2,6 +2,7 @@
 
 No secret gets in. Byte strings (records, SASL exchanges, SCRAM credentials, token HMACs) are kept
 only as their size, and the value of a config only if its key is known not to be a password.
+Only a group member's subscription and assignment are kept as bytes, for their topics.
 
 Most entries are never read. So a small Produce or Fetch, of which a client sends thousands, is kept
 as it arrived, and converted when it is first read. Handlers change the requests of other APIs.
@@ -13,10 +14,11 @@ from __future__ import annotations
 import marshal
 import time
 from collections import defaultdict, deque
+from dataclasses import dataclass
 from functools import cache
 from itertools import chain, starmap
-from operator import itemgetter
-from typing import TYPE_CHECKING, Any, Final
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.definition.key import PASSWORD
@@ -33,6 +35,7 @@ from .targets import Target, targets_of
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.services import RequestContext
+    from kbroker.common.security.principal import Principal
     from kbroker.wire.message import Message
 
     from .messages import Fields
@@ -49,8 +52,7 @@ ITEMS_MAX: Final = 100  # of all lists of one request together
 UNCONVERTED_ITEMS_MAX: Final = 16
 TEXT_MAX: Final = 256
 HIDDEN: Final = "[hidden]"
-_REQUEST: Final = "request"  # the key of an entry until `describe`
-_SIZE: Final = "size_bytes"
+EMBEDDED_BYTES_MAX: Final = 2048
 
 # The time of the newest request that a journal has dropped, by node and API.
 Dropped = dict[tuple[int, str], float]
@@ -58,24 +60,99 @@ Dropped = dict[tuple[int, str], float]
 # A Produce with the size of each partition's records in their place. Tuples are cheaper to build.
 _ProducedTopic = tuple[str, bytes, list[tuple[int, int | None]]]
 _Produced = tuple[str | None, int, int, list[_ProducedTopic]]
+# A request as it arrived, with the names of its topic ids: a topic may be gone when it is read.
+_Unconverted = tuple[_Produced | FetchRequest, dict[bytes, str | None]]
+
+# An error's name, the topic or other thing that has it, the partition, and the message.
+FailedPart = tuple[str, str | None, int | None, str]
+# A topic, a partition, an offset, an end offset and an amount. For a Fetch, the last three are the
+# LSO, the high watermark and the bytes. For a ShareFetch, the amount is the delivery count.
+PartitionResult = tuple[str | None, int, int, int, int]
+PackedEntry = tuple[Any, ...]  # the arguments of `Entry`, as values that can be sent to the hub
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class Entry:
+    """A request, and what has become of it."""
+
+    time_s: float
+    node: int
+    api: str
+    version: int
+    client_id: str | None
+    principal: Principal | str
+    listener: str
+    connection_id: str
+    request: bytes | _Unconverted  # read it with `body` and `targets`
+    size_bytes: int
+    errors: list[str]
+    faults: list[int]
+    outcome: Literal["pending", "done", "disconnected", "no_response"] = "pending"
+    ended_s: float = 0.0
+    failed_parts: tuple[FailedPart, ...] = ()
+    results: tuple[PartitionResult, ...] = ()
+    embedded: bytes = b""  # the subscription of a JoinGroup, or the assignment of a SyncGroup
+
+    def convert(self) -> bytes:
+        """Serialize the request, unless that is done, and return it."""
+        if not isinstance(self.request, bytes):
+            kept, names = self.request
+            request = _produce_of(kept) if isinstance(kept, tuple) else kept
+            self.request = _converted(request, self.version, names.get)
+        return self.request
+
+    @property
+    def body(self) -> Fields:
+        body: Fields = marshal.loads(marshal.loads(self.convert())[0])
+        return body
+
+    @property
+    def targets(self) -> list[Target]:
+        return list(starmap(Target, marshal.loads(self.convert())[1]))
+
+    @property
+    def has_failed(self) -> bool:
+        return bool(self.errors) or self.outcome in ("disconnected", "no_response")
+
+    def named(self, kind: Literal["group", "topic", "transactional_id"]) -> list[str]:
+        return sorted({getattr(each, kind) for each in self.targets} - {None})
+
+    def packed(self) -> PackedEntry:
+        self.convert()
+        self.principal = str(self.principal)
+        return tuple(getattr(self, name) for name in self.__slots__)
+
+    def fields(self) -> Fields:
+        """Return the entry as the operation `requests` does."""
+        return {
+            "time": self.time_s,
+            "node": self.node,
+            "api": self.api,
+            "version": self.version,
+            "client_id": self.client_id,
+            "principal": str(self.principal),
+            "listener": self.listener,
+            "outcome": self.outcome,
+            "errors": self.errors,
+            "faults": self.faults,
+            "body": self.body,
+            "groups": self.named("group"),
+            "topics": self.named("topic"),
+        }
 
 
 class Journal:
-    """A bounded log of recent client requests, kept per API.
-
-    `find` returns the fields that the operation `requests` does, and "targets": the groups,
-    topics, partitions and transactional ids that the request names.
-    """
+    """A bounded log of recent client requests, kept per API."""
 
     def __init__(self) -> None:
         self.dropped: Dropped = {}
-        self._by_api: dict[str, deque[Fields]] = defaultdict(deque)
+        self._by_api: dict[str, deque[Entry]] = defaultdict(deque)
         self._bytes_by_api: dict[str, int] = defaultdict(int)
         self._size_bytes = 0
 
-    def add(self, entry: Fields) -> None:
+    def add(self, entry: Entry) -> None:
         """Add an entry from `new_entry`, and drop old ones beyond the limits."""
-        api, size_bytes = entry["api"], entry[_SIZE]
+        api, size_bytes = entry.api, entry.size_bytes
         entries = self._by_api[api]
         if len(entries) == ENTRIES_MAX:
             self._drop_oldest(api)
@@ -87,14 +164,14 @@ class Journal:
 
     def _drop_oldest(self, api: str) -> None:
         entry = self._by_api[api].popleft()
-        self._bytes_by_api[api] -= entry[_SIZE]
-        self._size_bytes -= entry[_SIZE]
-        self.dropped[entry["node"], api] = entry["time"]
+        self._bytes_by_api[api] -= entry.size_bytes
+        self._size_bytes -= entry.size_bytes
+        self.dropped[entry.node, api] = entry.time_s
 
-    def newest(self, api: str) -> Fields:
+    def newest(self, api: str) -> Entry:
         return self._by_api[api][-1]
 
-    def find(self, wanted: Filter, failed: bool | None, last: int | None = None) -> list[Fields]:
+    def find(self, wanted: Filter, failed: bool | None, last: int | None = None) -> list[Entry]:
         """Return the logged requests that match `wanted`, or the `last` ones, oldest first.
 
         `failed` selects the failed requests if True, the others if False, and all if None.
@@ -102,22 +179,22 @@ class Journal:
         found = [
             entry
             for entry in chain.from_iterable(self._by_api.values())
-            if wanted.accepts(entry["api"], entry["node"], entry["client_id"])
-            and failed in (None, _has_failed(entry))
-            and wanted.among(starmap(Target, marshal.loads(describe(entry)["targets"])))
+            if wanted.accepts(entry.api, entry.node, entry.client_id)
+            and failed in (None, entry.has_failed)
+            and wanted.among(entry.targets)
         ]
-        found.sort(key=itemgetter("time"))
-        return list(map(_unpacked, found[-(last or 0) :]))
+        found.sort(key=attrgetter("time_s"))
+        return found[-(last or 0) :]
 
-    def hand_over(self) -> tuple[list[Fields], Dropped]:
+    def hand_over(self) -> tuple[list[PackedEntry], Dropped]:
         """Empty the journal, and return the arguments for `take_over` of another one."""
-        content = list(map(describe, chain.from_iterable(self._by_api.values()))), self.dropped
+        content = list(map(Entry.packed, chain.from_iterable(self._by_api.values()))), self.dropped
         self.clear()
         return content
 
-    def take_over(self, entries: list[Fields], dropped: Dropped) -> None:
+    def take_over(self, entries: list[PackedEntry], dropped: Dropped) -> None:
         for entry in entries:
-            self.add(entry)
+            self.add(Entry(*entry))
         for key, time_s in dropped.items():
             self.dropped[key] = max(time_s, self.dropped.get(key, time_s))
 
@@ -128,58 +205,39 @@ class Journal:
         self._size_bytes = 0
 
 
-def new_entry(api: str, request: Message, ctx: RequestContext, topic_name: TopicName) -> Fields:
-    """Build the log entry of a request that has just arrived.
-
-    A small Produce or Fetch gets its "body" and "targets" only when `describe` is called.
-    """
-    names: dict[bytes, str | None] = {}  # a topic may be gone when the entry is read
+def new_entry(api: str, request: Any, ctx: RequestContext, topic_name: TopicName) -> Entry:
+    """Build the entry of a request that has just arrived."""
+    names: dict[bytes, str | None] = {}
     kept: tuple[_Produced | FetchRequest, int] | None = None
     if type(request) is ProduceRequest:
         kept = _keep_produce(request, topic_name, names)
     elif type(request) is FetchRequest:
         kept = _keep_fetch(request, topic_name, names)
+    content = (kept[0], names) if kept else _converted(request, ctx.api_version, topic_name)
     connection = ctx.connection
-    entry: Fields = {
-        "time": time.time(),
-        "node": ctx.services.node_id,
-        "api": api,
-        "version": ctx.api_version,
-        "client_id": ctx.client_id,
-        "principal": connection.principal,
-        "listener": connection.listener,
-        "outcome": "pending",
-        "errors": [],
-        "faults": [],
-    }
-    if kept is None:
-        _convert(entry, request, topic_name)
-        size_bytes = len(entry["body"]) + len(entry["targets"])
-    else:
-        entry[_REQUEST], size_bytes = (kept[0], names), kept[1]
-    entry[_SIZE] = ENTRY_BYTES + len(ctx.client_id or "") + size_bytes
+    entry = Entry(
+        time.time(),
+        ctx.services.node_id,
+        api,
+        ctx.api_version,
+        ctx.client_id,
+        connection.principal,
+        connection.listener,
+        connection.connection_id,
+        content,
+        ENTRY_BYTES + len(ctx.client_id or "") + (kept[1] if kept else len(content)),
+        [],
+        [],
+    )
+    if api == "JoinGroup" and request.protocols:
+        entry.embedded = bytes(request.protocols[0].metadata[:EMBEDDED_BYTES_MAX])
     return entry
 
 
-def describe(entry: Fields) -> Fields:
-    """Fill in "body" and "targets" of a logged request that is still raw. Return `entry`."""
-    if _REQUEST in entry:
-        kept, names = entry.pop(_REQUEST)
-        _convert(entry, _produce_of(kept) if type(kept) is tuple else kept, names.get)
-    return entry
-
-
-def _convert(entry: Fields, request: Message, topic_name: TopicName) -> None:
-    entry["principal"] = str(entry["principal"])
-    entry["body"] = marshal.dumps(body_of(request, entry["version"]))
-    targets = targets_of(request, topic_name)[:ITEMS_MAX]
-    entry["targets"] = marshal.dumps([tuple(each) for each in targets])
-
-
-def _unpacked(entry: Fields) -> Fields:
-    found = entry | {name: marshal.loads(entry[name]) for name in ("body", "targets")}
-    del found[_SIZE]
-    return found
+def _converted(request: Message, version: int, topic_name: TopicName) -> bytes:
+    targets = [tuple(each) for each in targets_of(request, topic_name)[:ITEMS_MAX]]
+    # The body is serialized by itself, so that a search by targets need not load it.
+    return marshal.dumps((marshal.dumps(body_of(request, version)), targets))
 
 
 def _keep_produce(
@@ -231,10 +289,6 @@ def _keep_fetch(
     return request, items * UNCONVERTED_ITEM_BYTES
 
 
-def _has_failed(entry: Fields) -> bool:
-    return bool(entry["errors"]) or entry["outcome"] in ("disconnected", "no_response")
-
-
 def body_of(request: Message, version: int) -> Fields:
     """Convert a request to plain values of a bounded size, without its secrets.
 
@@ -253,7 +307,7 @@ class _Body:
         for name, is_uuid in _fields(struct.__class__, self._oldest_version):
             value = getattr(struct, name)
             fields[name] = value if type(value) is int else self._of_value(value, is_uuid)
-        if isinstance(fields.get("value"), str) and not _is_public(fields.get("name", "")):
+        if isinstance(fields.get("value"), str) and not is_public(fields.get("name", "")):
             fields["value"] = HIDDEN
         return fields
 
@@ -272,7 +326,7 @@ class _Body:
         return value
 
 
-def _is_public(config: str) -> bool:
+def is_public(config: str) -> bool:
     key = TOPIC_KEYS.get(config) or BROKER_KEYS.get(config)
     return key is not None and key.type is not PASSWORD
 

@@ -30,6 +30,7 @@ class Node:
     id: int
     call: Call | None = None  # None while its process is gone
     is_frozen: bool = False  # its process is suspended, so its agent cannot respond
+    is_killed: bool = False  # by the test, and not started since
     is_paused: bool = False
     release: str | None = None  # in place of the one that its settings name
     ports: list[int] = field(default_factory=list)

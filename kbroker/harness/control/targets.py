@@ -161,7 +161,7 @@ def _narrow(target: Target, kind: str, item: Any, topic_name: TopicName) -> Targ
     is_plain = not isinstance(item, Struct)
     match kind:
         case "partition":
-            index = item if is_plain else _index_of(item)
+            index = item if is_plain else index_of(item)
             return Target(target.group, target.topic, index, target.transactional_id)
         case "topic":
             name = item if is_plain else topic_of(item, topic_name)
@@ -179,7 +179,7 @@ def _narrow(target: Target, kind: str, item: Any, topic_name: TopicName) -> Targ
     return target
 
 
-def _index_of(item: Struct) -> int | None:
+def index_of(item: Struct) -> int | None:
     for field in ("index", "partition", "partition_index"):
         index: int | None = getattr(item, field, None)
         if index is not None:

@@ -28,5 +28,10 @@ class RegistryService:
         store = Store(hub)
         hub.registry = AttachedRegistry(store)
         return registry_app(
-            store, hosts, self.login, validates=self._validates, is_strict=hub.modes.is_strict
+            store,
+            hosts,
+            self.login,
+            validates=self._validates,
+            is_strict=hub.modes.is_strict,
+            on_refusal=lambda text: hub.history.note("registry", text),
         )

@@ -135,6 +135,7 @@ class Brokers:
         with self.logs.into(log), ExitStack() as stack:
             stack.callback(self._places.release)
             kafka = stack.enter_context(self._spares.run(plan, where))
+            reporter_of(kafka._remote).test = where.environment.get("KBROKER_TEST_NAME", "")
             started = _started(next(self._ids), kafka, plan)
             self._prepare(plan, where)
             self._running[started["broker"]] = _Running(kafka, stack.pop_all(), log)

@@ -32,7 +32,7 @@ async function start(values, isManaged) {
   const fields = { ...START_OPTIONS, program: "string" };
   const { program, ...params } = encodeFields(values[0] ?? {}, fields, "the options");
   if (program != null && typeof program !== "string") throw new InvalidArgument("program must be a string.");
-  Object.assign(params, surroundings());
+  Object.assign(params, surroundings(nameOf(test)));
   const host = hostFor(findProgram(program ?? undefined));
   const kafka = new Broker(host, await request(host, "start", params), (text) => show(test, text), isManaged);
   if (test) {
@@ -45,11 +45,18 @@ async function start(values, isManaged) {
   return kafka;
 }
 
+/** @param {any} test its context. Without one, the global `expect` of Jest or Vitest knows the name. */
+function nameOf(test) {
+  const name = test?.task?.name ?? test?.name ?? Reflect.get(globalThis, "expect")?.getState?.().currentTestName;
+  return String(name ?? "").replace(/[\p{Cc}\p{Cs}]/gu, " "); // which no environment variable can hold
+}
+
 /** Return the test's own environment and directory. The host has those of the first test that used it. */
-function surroundings() {
+function surroundings(test = "") {
   // Jest's process.env keeps values that are no strings.
   const variables = Object.entries(process.env).filter(([name, value]) => /^[^=]+$/.test(name) && value !== undefined);
   const environment = Object.fromEntries(variables.map(([name, value]) => [name, String(value)]));
+  environment.KBROKER_TEST_NAME = test;
   try {
     return { environment, directory: fs.realpathSync(process.cwd()) };
   } catch {

@@ -24,6 +24,8 @@ from kbroker.harness.control.hosting import open_hub
 from kbroker.harness.control.kept import archive
 from kbroker.harness.control.kept.opening import opened
 from kbroker.harness.control.operations import perform
+from kbroker.local import kept_files
+from kbroker.local.current_run import RUN
 from kbroker.testing import broker, cluster
 from kbroker.testing.report import sections
 
@@ -215,6 +217,10 @@ def test_a_secure_cluster_without_a_majority_opens_read_only_with_its_schemas(ke
         assert call("records", topic="orders").count(r"\"abc\"") == 3
         assert json.loads(call("about"))["is_read_only"]
         assert "orders-value" in call("schemas")
+        states = [each["state"] for each in json.loads(call("cluster"))["nodes"]]
+        assert states == ["stopped", "killed", "running"]
+        page = json.loads(call("story"))
+        assert (page["test"], page["rows"][-1]["text"]) == ("test_it", "kill(node=5)")
 
 
 @pytest.mark.slow
@@ -230,10 +236,24 @@ def test_fails(kafka, monkeypatch):
     assert False
 def test_block():
     with broker(): pytest.fail("no")
+def test_raises():
+    with pytest.raises(KeyError), broker(): raise KeyError
+@pytest.mark.xfail
+def test_expected_block():
+    with broker(): assert False
+@pytest.fixture
+def service(kafka):
+    yield
+    raise KeyError
+def test_teardown(service): pass
 """
     output = Session(tmp_path, source).run("--kafka-keep-dir=kept")
     files = list((tmp_path / "kept").iterdir())
-    assert sorted("test_fails" in each.name for each in files) == [False, True]
+    assert sorted(e.name.split("-")[-2] for e in files) == [
+        "test_block",
+        "test_fails",
+        "test_teardown",
+    ]
     assert all(str(each) in output for each in files)
     if os.name == "posix":
         assert not any(each.stat().st_mode & 0o077 for each in (*files, tmp_path / "kept"))
@@ -250,17 +270,20 @@ def test_run_keeps_the_data_only_if_its_command_fails(tmp_path, status, options)
     assert len(list(tmp_path.iterdir())) == bool(status)
 
 
-def test_a_directory_that_cannot_be_written_is_reported_with_the_failure(kept):
+def test_a_directory_that_cannot_be_written_is_reported_with_the_failure(kept, monkeypatch):
+    monkeypatch.setattr(RUN, "test", None)  # as without pytest
     kept.write_text("a file")
     with pytest.raises(KeyError, match=r"The data was not kept.*exists"), broker():
         raise KeyError
 
 
-def test_only_the_oldest_files_that_kbroker_has_written_are_deleted(tmp_path, monkeypatch):
-    monkeypatch.setattr(archive, "KEPT_MAX", 2)
+def test_only_the_oldest_files_of_earlier_runs_are_deleted(tmp_path, monkeypatch):
+    monkeypatch.setattr(kept_files, "KEPT_MAX", 2)
 
     def write(age_s):
-        path = Path(archive.write_archive(str(tmp_path), EMPTY, {}))
+        before = set(tmp_path.iterdir())
+        kept_files.publish(archive.write_archive(str(tmp_path), EMPTY, {}), 1000)
+        (path,) = set(tmp_path.iterdir()) - before
         os.utime(path, (1000 - age_s,) * 2)
         return path
 
@@ -269,7 +292,9 @@ def test_only_the_oldest_files_that_kbroker_has_written_are_deleted(tmp_path, mo
     (tmp_path / "directory.kbroker").mkdir()
     (tmp_path / "notes.txt").touch()
     others = set(tmp_path.iterdir())
-    own = [write(age_s) for age_s in (4, 3, 2, 1)]
+    own = [write(age_s) for age_s in (2, 1, 0, 0)]
+    pending = archive.write_archive(str(tmp_path), EMPTY, {})
+    assert "keeps no more" in kept_files.publish(pending, 1000)
     assert set(tmp_path.iterdir()) == others | set(own[2:])
 
 

@@ -19,6 +19,7 @@ from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.coordinators.runtime.result import Parked
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.errors import refusal
+from kbroker.common.events import note_event
 from kbroker.common.jobs import run_contained
 from kbroker.common.patterns import Pattern, PatternError
 from kbroker.controller.topic_names import TRANSACTION_STATE
@@ -356,6 +357,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         try:
             await self._decide_with_id(transactional_id, None, decide)
             log.info("the transaction of %r has timed out and is aborted", transactional_id)
+            note_event("timeout", f"the transaction of {transactional_id} timed out and is aborted")
         except RequestError as error:
             log.debug("the transaction of %r is not aborted: %s", transactional_id, error)
 

@@ -121,7 +121,9 @@ class Companions:
         if self._hosted is None:
             from .hosted import Hosted
 
-            self._hosted = Hosted(self._arguments, self.environment)
+            self._hosted = Hosted(
+                self._arguments, self.environment, keeps_data=bool(self._keep_dir)
+            )
 
     @property
     def console_url(self) -> str | None:

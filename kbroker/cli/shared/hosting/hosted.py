@@ -12,12 +12,14 @@ import trio
 from kbroker.cli.shared.options.http_options import TOKEN_VARIABLE, URL_VARIABLE, listen_address
 from kbroker.common.inputs import UserError
 from kbroker.config.files.listener_texts import protocols_in_use
+from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.failure_report import report_lines
 from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform
 from kbroker.harness.control.reports import NO_ACCOUNT, chaos_text, errors_of
 from kbroker.harness.control.seed import read_seed
+from kbroker.local.current_run import RUN
 from kbroker.local.secure import SECURE_DIR
 from kbroker.services.registry import REGISTRY_URL_VARIABLE, encode_seed, require_registry
 from kbroker.services.web import (
@@ -39,6 +41,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.agent.agent import Agent
     from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.interfaces import RequestInterceptor
+    from kbroker.harness.control.kept.archive import Manifest
     from kbroker.local.cluster.layout import Ports
     from kbroker.local.cluster.running import Task
     from kbroker.services.web.console.schemas import Request
@@ -53,6 +56,19 @@ class EndedCommand(NamedTuple):
     status: int
     keep_dir: str
 
+    async def report(self, hub: Hub) -> str:
+        """Keep the data, and return the report with the command that opens it."""
+        from kbroker.harness.control.kept.keeping import keep
+        from kbroker.local.kept_files import NOT_KEPT, publish
+
+        text = "\n".join(await report_lines(hub))
+        try:
+            pending = await keep(hub, self.keep_dir, self.name, text, RUN.began_s)
+            last = await trio.to_thread.run_sync(publish, pending, RUN.began_s)
+        except ControlError as error:
+            last = f"{NOT_KEPT} {error}"
+        return f"{text}\n{last}".lstrip()
+
 
 class Hosted:
     """The hub and the HTTP services that `Companions` runs if an option asks for them."""
@@ -62,6 +78,9 @@ class Hosted:
         arguments: argparse.Namespace,
         environment: dict[str, str],
         registry_login: bytes | None = None,
+        *,
+        keeps_data: bool = False,
+        opened: Manifest | None = None,
     ) -> None:
         """Read the seed. Raises UserError.
 
@@ -70,6 +89,8 @@ class Hosted:
         """
         self._arguments = arguments
         self._environment = environment
+        self._keeps_data = keeps_data
+        self._opened = opened
         self._registry_login = registry_login
         self._seed = read_seed(arguments.seed, None if arguments.registry is None else encode_seed)
         self._started = trio.Event()
@@ -147,7 +168,7 @@ class Hosted:
             decode = None if hub.registry is None else hub.registry.decode
             encode = None if hub.registry is None else hub.registry.encode
             console = Console(
-                hub.client, control, decode, checked, self._registry, encode, hub.is_read_only
+                hub.client, control, decode, checked, self._registry, encode, self._opened
             )
             return console_app(console, token, server.hosts)
 
@@ -175,7 +196,7 @@ class Hosted:
     @asynccontextmanager
     async def _hub(self, port: HubPort | None, metrics: Services) -> AsyncIterator[Hub]:
         """Serve the metrics from the start, so that /health responds during a long recovery."""
-        has_tap = self._arguments.control is not None
+        has_tap = self._arguments.control is not None or self._keeps_data
         async with (
             open_hub(port, _drilling, has_tap=has_tap, has_metrics=bool(metrics)) as hub,
             _serving(metrics, hub),
@@ -227,11 +248,7 @@ class Hosted:
             self.account = result["account"]
             print(result["report"], file=sys.stderr)
         if self.ended is not None and (self.ended.status != 0 or self.has_errors):
-            from kbroker.harness.control.kept.keeping import keep
-
-            lines = await report_lines(hub)
-            lines.append(await keep(hub, self.ended.keep_dir, self.ended.name, "\n".join(lines)))
-            print(*lines, sep="\n", file=sys.stderr)
+            print(await self.ended.report(hub), file=sys.stderr)
 
     def run_cluster(
         self, ports: Sequence[Ports], settings: Mapping[str, str], task: Task, **options: Any

@@ -6,7 +6,8 @@ clock.
 
 from __future__ import annotations
 
-from contextlib import ExitStack, asynccontextmanager, suppress
+import time
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
@@ -17,6 +18,7 @@ from kbroker.broker.node.broker import Broker, make_data_directory, socket_netwo
 from kbroker.broker.node.directories.formatting import check_release
 from kbroker.broker.node.directories.log_paths import LogPaths, is_all_temporary, log_paths
 from kbroker.common.containment import contained
+from kbroker.common.events import LISTENER, Kind
 from kbroker.common.failures import Failures, failures_text
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.parsers.listeners import (
@@ -42,10 +44,10 @@ from .kept_keys import kept_keys
 from .leadership import coordinator_epochs, why_unsettled
 from .network import ControlledNetwork
 from .readers import loaded_share_partitions, matched_topics
-from .tap import Tap
+from .tap import CLOSED_BY_RULE, Tap
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator
+    from collections.abc import AsyncIterator, Iterator
 
     from kbroker.broker.metrics.node import NodeMetrics
     from kbroker.broker.node.assembly import Parts
@@ -53,7 +55,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.common.network.transport import Network, Stream
     from kbroker.harness.control.calls import AgentStatus, Assigned, Files, Observed
-    from kbroker.harness.control.journal import Dropped
+    from kbroker.harness.control.journal import Dropped, PackedEntry
     from kbroker.harness.control.link import Call
     from kbroker.harness.control.messages import Fields
     from kbroker.wire.errors import ErrorCode
@@ -190,7 +192,7 @@ class Agent(Calls):
 
         Raises ControlError if the broker has contained an exception in the work of this call.
         """
-        with Failures(self._failures.add).collecting() as failures:
+        with Failures(self._failures.add).collecting() as failures, self._noting_events():
             try:
                 result = await getattr(self, name)(**arguments)
             except ControlError as error:
@@ -222,7 +224,7 @@ class Agent(Calls):
     async def _live(self, run: _Run) -> None:
         self._network.begin_run()
         try:
-            with run.scope, self._failures.collecting():
+            with run.scope, self._failures.collecting(), self._noting_events():
                 async with run.broker:
                     self.addresses = run.broker.addresses
                     self._apply_state()
@@ -253,8 +255,8 @@ class Agent(Calls):
         if self._is_new and self._formatted is None:
             self._formatted = read_files(self._log_dirs, FORMATTED_BYTES_MAX)
         services = parts.services
-        services.refused_batches.on_logged = lambda it: self._notify("refused_batch", text=str(it))
-        services.on_auto_creation.append(lambda it: self._notify("auto_created", topic_id=it))
+        services.refused_batches.on_logged = lambda it: self._note_event("batch", str(it), it.topic)
+        services.on_auto_creation.append(self._note_auto_creation)
         if parts.strictness is not None:
             parts.strictness.on_refusal = self._note_refusal
         if self._state["has_tap"]:
@@ -266,6 +268,24 @@ class Agent(Calls):
 
             self._metrics = NodeMetrics(parts)
         self._apply_state()
+
+    @contextmanager
+    def _noting_events(self) -> Iterator[None]:
+        token = LISTENER.set(self._note_event if self._state.get("has_tap") else None)
+        try:
+            yield
+        finally:
+            LISTENER.reset(token)
+
+    def _note_event(
+        self, kind: Kind, text: str, topic: str | None = None, group: str | None = None
+    ) -> None:
+        if not text.endswith(CLOSED_BY_RULE):  # the journal has that, with the request
+            self._notify("event", event=(time.time(), kind, text, topic, group))
+
+    def _note_auto_creation(self, topic_id: bytes, name: str) -> None:
+        self._notify("auto_created", topic_id=topic_id)
+        self._note_event("topic", f"created the topic {name} automatically", name)
 
     async def _note_refusal(self, api: str, code: ErrorCode) -> None:
         await self._tell_hub("refused", {"kind": f"{api} with {code.name}"})
@@ -406,10 +426,11 @@ class Agent(Calls):
 
     async def requests(
         self, *, wanted: tuple[Any, ...], failed: bool | None, last: int | None
-    ) -> tuple[list[Fields], Dropped]:
-        return self._tap.journal.find(Filter(*wanted), failed, last), self._tap.journal.dropped
+    ) -> tuple[list[PackedEntry], Dropped]:
+        found = self._tap.journal.find(Filter(*wanted), failed, last)
+        return [each.packed() for each in found], self._tap.journal.dropped
 
-    async def hand_over_requests(self) -> tuple[list[Fields], Dropped]:
+    async def hand_over_requests(self) -> tuple[list[PackedEntry], Dropped]:
         return self._tap.journal.hand_over()
 
     @property

@@ -9,49 +9,23 @@ import trio
 
 from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.requests.services import CloseConnection
-from kbroker.harness.control.journal import note_errors
 from kbroker.wire.errors import ErrorCode, RequestError
-from kbroker.wire.messages.fetch import FetchResponse
-from kbroker.wire.messages.produce import ProduceResponse
+
+from .responses import note_response
 
 if TYPE_CHECKING:
-    from kbroker.harness.control.messages import Fields
+    from kbroker.harness.control.journal import Entry
+    from kbroker.harness.control.targets import TopicName
 
 
-def note_response(entry: Fields, response: Any) -> None:
-    entry["outcome"] = "done"
-    if _may_have_errors(response):
-        note_errors(response, entry["errors"])
-
-
-def _may_have_errors(response: Any) -> bool:
-    """Return False if the response is known to have no error code.
-
-    Produce and Fetch responses are checked directly, several times faster than by `note_errors`.
-    """
-    if type(response) is ProduceResponse:
-        for written in response.responses:
-            for write in written.partition_responses:
-                if write.error_code:
-                    return True
-        return False
-    if type(response) is FetchResponse:
-        for fetched in response.responses:
-            for fetch in fetched.partitions:
-                if fetch.error_code:
-                    return True
-        return bool(response.error_code)
-    return response is not None
-
-
-def note_failure(entry: Fields, error: BaseException) -> None:
+def note_failure(entry: Entry, error: BaseException) -> None:
     if isinstance(error, CloseConnection | trio.Cancelled):
-        if entry["outcome"] == "pending":
-            entry["outcome"] = "disconnected"
+        if entry.outcome == "pending":
+            entry.outcome = "disconnected"
     elif isinstance(error, Exception):
         code = error.code if isinstance(error, RequestError) else ErrorCode.UNKNOWN_SERVER_ERROR
-        entry["outcome"] = "done"
-        entry["errors"].append(code.name)
+        entry.outcome = "done"
+        entry.errors.append(code.name)
 
 
 class Pause:
@@ -82,14 +56,17 @@ class DelayedOutcome(DelayedOperation[Any]):
     deadline, until the broker resumes.
     """
 
-    __slots__ = ("_entry", "_inner", "_pause", "_response")
+    __slots__ = ("_entry", "_inner", "_pause", "_response", "_topic_name")
 
-    def __init__(self, inner: DelayedOperation[Any], entry: Fields, pause: Pause) -> None:
+    def __init__(
+        self, inner: DelayedOperation[Any], entry: Entry, pause: Pause, topic_name: TopicName
+    ) -> None:
         super().__init__(inner.deadline_s)
         self.is_due = inner.is_due
         self._inner: DelayedOperation[Any] | None = inner  # None once it has responded or left
         self._entry = entry
         self._pause = pause
+        self._topic_name = topic_name
         self._response = None
         inner.on_change = self._follow
 
@@ -117,7 +94,7 @@ class DelayedOutcome(DelayedOperation[Any]):
         return True
 
     def on_complete(self) -> Any:
-        note_response(self._entry, self._response)
+        note_response(self._entry, self._response, self._topic_name)
         return self._response
 
     def stop_watching(self) -> None:
@@ -125,5 +102,5 @@ class DelayedOutcome(DelayedOperation[Any]):
             self._inner.stop_watching()
             self._inner = None
         self._pause.held.pop(self, None)
-        if self._entry["outcome"] == "pending":
-            self._entry["outcome"] = "disconnected"
+        if self._entry.outcome == "pending":
+            self._entry.outcome = "disconnected"

@@ -20,7 +20,7 @@ from kbroker.broker.requests.services import CloseConnection
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.common.security.principal import CONTROL
 from kbroker.harness.control.acknowledgements import SHARE_APIS
-from kbroker.harness.control.journal import Journal, describe, new_entry
+from kbroker.harness.control.journal import Journal, new_entry
 from kbroker.harness.control.link import LinkClosed
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.fetch import FetchRequest
@@ -29,9 +29,10 @@ from kbroker.wire.messages.share_fetch import ShareFetchRequest
 
 from .interludes import evict_sender, move_away, until_stopping
 from .members import Members
-from .outcomes import DelayedOutcome, Pause, note_failure, note_response
+from .outcomes import DelayedOutcome, Pause, note_failure
 from .readers import Readers
 from .refusals import Refusals
+from .responses import note_response
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
@@ -42,14 +43,15 @@ if TYPE_CHECKING:
     from kbroker.broker.server.dispatch import Dispatcher, Intercept
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.harness.control.chaos.scout import Scout
+    from kbroker.harness.control.journal import Entry
     from kbroker.harness.control.link import Call
-    from kbroker.harness.control.messages import Fields
     from kbroker.harness.control.rules import FaultRule
     from kbroker.harness.control.targets import TopicName
     from kbroker.wire.message import Message
 
     from .network import ControlledNetwork
 
+CLOSED_BY_RULE: Final = "a fault rule says so"
 GONE_POLL_S: Final = 0.5
 _INTERNAL_CLIENTS: Final = (NODE_CLIENT_ID, LAUNCHER_CLIENT_ID)
 
@@ -116,10 +118,10 @@ class Tap:
             note_failure(entry, error)
             raise
         if type(result) is CoroutineType:
-            return self._wait_and_note(result, entry)
+            return self._wait_and_note(result, entry, topic_name)
         if isinstance(result, DelayedOperation):
-            return DelayedOutcome(result, entry, self.pause)
-        note_response(entry, result)
+            return DelayedOutcome(result, entry, self.pause, topic_name)
+        note_response(entry, result, topic_name)
         return result
 
     def _rules_for(self, api: str, ctx: RequestContext) -> list[tuple[int, FaultRule]]:
@@ -137,7 +139,7 @@ class Tap:
         api: Api,
         topic_name: TopicName,
         rules: list[tuple[int, FaultRule]],
-        entry: Fields,
+        entry: Entry,
         request: Message,
         ctx: RequestContext,
         handle: Handle,
@@ -156,7 +158,7 @@ class Tap:
             refusals = Refusals(request, ctx, topic_name)
             rules = [each for each in rules if each[1].filter.among(refusals.served)]
             if rules or scout or self.pause.is_on:
-                describe(entry)  # before a fault changes the request
+                entry.convert()  # before a fault changes the request
                 _copy_records(request)
                 handle = partial(self._with_faults, api, rules, scout, refusals, entry, handle)
         if self.rules and is_from_client and (ended := self._ended_by(api, ctx)):
@@ -182,14 +184,16 @@ class Tap:
         response: Message | None = await completed(proceed(request, ctx))
         return response
 
-    async def _wait_and_note(self, result: Awaitable[Any], entry: Fields) -> Message | None:
+    async def _wait_and_note(
+        self, result: Awaitable[Any], entry: Entry, topic_name: TopicName
+    ) -> Message | None:
         try:
             response: Message | None = await result
             await self.pause.wait()
         except BaseException as error:
             note_failure(entry, error)
             raise
-        note_response(entry, response)
+        note_response(entry, response, topic_name)
         return response
 
     async def _with_faults(
@@ -198,7 +202,7 @@ class Tap:
         rules: list[tuple[int, FaultRule]],
         scout: Scout | None,
         refusals: Refusals,
-        entry: Fields,
+        entry: Entry,
         proceed: Handle,
         request: Message,
         ctx: RequestContext,
@@ -209,7 +213,7 @@ class Tap:
         """
 
         async def apply(rule_id: int, rule: FaultRule, hit: int = 1) -> None:
-            entry["faults"].append(rule_id)
+            entry.faults.append(rule_id)
             await self._precede(rule_id, hit, rule, refusals, request, ctx)
             await self._fail(api, rule, refusals, entry, proceed, ctx)
 
@@ -274,7 +278,7 @@ class Tap:
         api: Api,
         rule: FaultRule,
         refusals: Refusals,
-        entry: Fields,
+        entry: Entry,
         proceed: Handle,
         ctx: RequestContext,
     ) -> None:
@@ -293,7 +297,7 @@ class Tap:
             if ErrorCode[effect.error].retriable:  # then a live member may connect anew
                 self.members.disturb(ctx.connection)
         if effect.no_response:
-            entry["outcome"] = "no_response"
+            entry.outcome = "no_response"
             await self._wait_gone(ctx)
         if effect.disconnect == "after":
             with _noting_refusal(entry):
@@ -310,7 +314,7 @@ class Tap:
 
     def _disconnect(self, ctx: RequestContext) -> NoReturn:
         self.members.disturb(ctx.connection)
-        raise CloseConnection("a fault rule says so")
+        raise CloseConnection(CLOSED_BY_RULE)
 
 
 @contextmanager
@@ -334,9 +338,9 @@ def _copy_records(request: Message) -> None:
 
 
 @contextmanager
-def _noting_refusal(entry: Fields) -> Iterator[None]:
+def _noting_refusal(entry: Entry) -> Iterator[None]:
     """Suppress a RequestError in the block, and add its code to the request's journal `entry`."""
     try:
         yield
     except RequestError as error:
-        entry["errors"].append(error.code.name)
+        entry.errors.append(error.code.name)

@@ -11,28 +11,31 @@ import json
 import os
 import re
 import zlib
-from contextlib import suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final, NamedTuple
 from zipfile import ZIP_DEFLATED, ZIP_STORED, BadZipFile, ZipFile
 
 from kbroker.common.inputs import UserError
+from kbroker.common.text import cut, printable, printable_lines
 from kbroker.harness.control.agent.kept_keys import kept_keys
+from kbroker.local.kept_files import KEPT_MAX, SUFFIX, pending_path, signature
 from kbroker.local.private_files import write_private
 from kbroker.storage.file_names import checked_name
 from kbroker.system.files import native_path
 
+from .story import NO_STORY, TEXT_MAX, Story, checked_story
+
 if TYPE_CHECKING:
     from kbroker.harness.control.calls import Files
+    from kbroker.harness.control.messages import Fields
 
 FORMAT: Final = 1
 MANIFEST: Final = "kbroker.json"
-SUFFIX: Final = ".kbroker"
-KEPT_MAX: Final = 20  # files in a directory
 BYTES_MAX: Final = 1 << 30  # of all nodes together, before compression
 NAME_CHARACTERS_MAX: Final = 60
 ENTRIES_MAX: Final = 500_000
 MANIFEST_BYTES_MAX: Final = 16 << 20
+SHOWN_REPORT_CHARACTERS_MAX: Final = 100_000
 NODES_MAX: Final = 100
 LOG_DIRS_MAX: Final = 100  # of one node
 _DEPTH_MAX: Final = 4  # node, log directory, partition, file
@@ -57,26 +60,36 @@ class Manifest(NamedTuple):
     report: str
     has_registry: bool
     nodes: list[KeptNode]
+    story: Story = NO_STORY
 
     @property
     def time(self) -> datetime:
         return datetime.fromtimestamp(self.time_ms / 1000, UTC)
 
+    def first_page(self) -> Fields:
+        return {
+            "test": printable(cut(self.test, TEXT_MAX)),
+            "time_ms": self.time_ms,
+            "report": printable_lines(cut(self.report, SHOWN_REPORT_CHARACTERS_MAX)),
+            "rows": [each._asdict() for each in self.story.rows],
+            "warnings": self.story.warnings,
+        }
+
 
 def write_archive(directory: str, manifest: Manifest, files: Files) -> str:
-    """Add a file to the directory, delete the oldest, and return its path. Raises OSError."""
+    """Write a file under a hidden name, and return its path for `publish`. Raises OSError."""
     test = re.sub(r"[^A-Za-z0-9_]+", "-", manifest.test)[-NAME_CHARACTERS_MAX:].strip("-")
     parts = (f"{manifest.time:%Y%m%d-%H%M%S}", test, os.urandom(3).hex())
     name = "-".join(filter(None, parts)) + SUFFIX
     content = io.BytesIO()
     with ZipFile(content, "w", ZIP_DEFLATED, compresslevel=1) as archive:
-        archive.comment = _signature(name)
-        archive.writestr(MANIFEST, json.dumps({"format": FORMAT, **manifest._asdict()}))
+        archive.comment = signature(name)
+        text = json.dumps({"format": FORMAT, **manifest._asdict()}, ensure_ascii=False)
+        archive.writestr(MANIFEST, text.encode(errors="backslashreplace"))
         for path, each in files.items():
             archive.writestr(f"{path}/" if each is None else path, each or b"")
     os.makedirs(directory, 0o700, exist_ok=True)
-    write_private(path := os.path.join(directory, name), content.getvalue())
-    _delete_oldest(directory, name)
+    write_private(path := pending_path(directory, name), content.getvalue())
     return path
 
 
@@ -153,29 +166,5 @@ def _read_manifest(archive: ZipFile) -> Manifest:
     if not 0 <= (time_ms := int(fields["time_ms"])) <= _TIME_MS_MAX:
         raise ValueError("its time is out of range")
     test, report = str(fields["test"]), str(fields["report"])
-    return Manifest(test, time_ms, report, bool(fields["has_registry"]), nodes)
-
-
-def _signature(name: str) -> bytes:
-    """Return the last bytes of a file that kbroker has written under this name."""
-    return b"kept by kbroker as " + os.fsencode(name)
-
-
-def _delete_oldest(directory: str, newest: str) -> None:
-    own = []
-    for entry in list(os.scandir(directory)):
-        with suppress(OSError):  # it is another user's, or another test has just deleted it
-            if entry.name != newest and _is_own(entry):
-                own.append((entry.stat().st_mtime_ns, entry.path))
-    for _, path in sorted(own, reverse=True)[KEPT_MAX - 1 :]:
-        with suppress(FileNotFoundError, PermissionError):
-            os.unlink(path)
-
-
-def _is_own(entry: os.DirEntry[str]) -> bool:
-    if not entry.name.endswith(SUFFIX) or not entry.is_file(follow_symlinks=False):
-        return False
-    signature = _signature(entry.name)
-    with open(entry, "rb") as file:
-        file.seek(max(entry.stat().st_size - len(signature), 0))
-        return file.read() == signature
+    story = checked_story(fields.get("story", NO_STORY))
+    return Manifest(test, time_ms, report, bool(fields["has_registry"]), nodes, story)

@@ -6,7 +6,6 @@ reads the files itself, since the test may have killed a node. They open as afte
 
 from __future__ import annotations
 
-import shutil
 from collections import defaultdict
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
@@ -19,11 +18,12 @@ from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.harness.control.agent.files import read_files
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
-from kbroker.local.interpreter import kbroker_command
+from kbroker.harness.control.operations import perform
+from kbroker.local.kept_files import files_to_replace
 from kbroker.storage.file_names import LOG, OFFSET_INDEX, TIME_INDEX
-from kbroker.system import commands
 
 from .archive import BYTES_MAX, KeptNode, Manifest, write_archive
+from .timeline import Timeline
 
 if TYPE_CHECKING:
     from kbroker.harness.control.calls import Files
@@ -36,24 +36,26 @@ CHECKPOINT_S: Final = 10.0
 _REBUILT: Final = (OFFSET_INDEX, TIME_INDEX)
 
 
-async def keep(hub: Hub, directory: str, test: str, report: str) -> str:
-    """Save all data in a file. Return a line with the command that opens it, or with the error."""
+async def keep(hub: Hub, directory: str, test: str, report: str, run_began_s: float) -> str:
+    """Save all data in a hidden file, and return its path for `publish`. Raises ControlError."""
+    await hub.check_whole("That")
     try:
-        await hub.check_whole("That")
+        await trio.to_thread.run_sync(files_to_replace, directory, run_began_s)  # fails early
+        if hub.modes.check:
+            with trio.move_on_after(CHECKPOINT_S), suppress(ControlError):  # the library says why
+                report += "\n" + (await perform(hub, "findings", {}))["report"]
         async with hub.lock:
+            await (timeline := Timeline(hub)).collect()
             time_ms, leaders = SystemClock().wall_ms(), await _checkpoint(hub)
             files: Files = {}
             for node in (nodes := hub.select(None)):
                 files |= await trio.to_thread.run_sync(_read, node, BYTES_MAX // len(nodes))
-        kept = list(map(_describe, nodes))
-        manifest = Manifest(test, time_ms, report, hub.registry is not None, kept)
-        path = await trio.to_thread.run_sync(
-            lambda: write_archive(directory, manifest, _with_equal_replicas(files, leaders))
-        )
-    except (ControlError, OSError) as error:
-        return f"The data was not kept. {error}"
-    program = ["kbroker"] if shutil.which("kbroker") else kbroker_command()
-    return f"The data is kept. Open it with: {commands.join([*program, 'open', path])}"
+        files = await trio.to_thread.run_sync(_with_equal_replicas, files, leaders)
+        kept, story = list(map(_describe, nodes)), await timeline.story(files)
+        manifest = Manifest(test, time_ms, report, hub.registry is not None, kept, story)
+        return await trio.to_thread.run_sync(write_archive, directory, manifest, files)
+    except OSError as error:
+        raise ControlError(str(error)) from error
 
 
 async def _checkpoint(hub: Hub) -> set[tuple[int, str]]:

@@ -41,12 +41,7 @@ _KEYS: Final = {
     "auto.leader.rebalance.enable": "false",
     "super.users": "User:ANONYMOUS",  # the other nodes
 }
-_READS: Final = ("ApiVersions", "Metadata", "FindCoordinator", "Fetch", "OffsetFetch")
-_READING_KEYS: Final = {
-    each.key
-    for each in APIS
-    if each.name in _READS or each.name.startswith("List") or "Describe" in each.name
-}
+_READING_KEYS: Final = {each.key for each in APIS if each.is_read_only}
 
 
 @asynccontextmanager

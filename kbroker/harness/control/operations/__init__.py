@@ -5,6 +5,7 @@ To add an operation, write its function, add it to `OPERATIONS`, and add a typed
 Node. The modules of this package evaluate their annotations, because `signatures.py` reads them.
 """
 
+import time
 from typing import Final
 
 import trio
@@ -145,8 +146,20 @@ async def perform(hub: Hub, name: str, arguments: Fields) -> Fields:
     """Check the arguments and carry out an operation. Raises ControlError."""
     if name not in OPERATIONS:
         raise unknown("operation", name, OPERATIONS)
+    given = OPERATIONS[name].checked(arguments)
+    parameters, began_s = OPERATIONS[name].parameters, time.time()
+    chosen = {key: each for key, each in given.items() if each != parameters[key].default}
+    try:
+        result = await _carry_out(hub, name, given)
+    except ControlError as error:
+        hub.history.add_operation(name, chosen, began_s, error)
+        raise
+    hub.history.add_operation(name, chosen, began_s, result)
+    return result
+
+
+async def _carry_out(hub: Hub, name: str, given: Fields) -> Fields:
     operation = OPERATIONS[name]
-    given = operation.checked(arguments)
     if name in _OF_ALL_NODES:
         await hub.check_whole(name)
     try:

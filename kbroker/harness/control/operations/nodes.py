@@ -37,6 +37,8 @@ async def stop(hub: Hub, node: OnlyNode = None) -> None:
 async def kill(hub: Hub, node: OnlyNode = None) -> None:
     """Crash brokers: connections break, and the next start has to recover the logs."""
     await ask_all(hub.select(node), Calls.kill)
+    for each in hub.select(node):
+        each.is_killed = True
     await resume(hub, node)
 
 
@@ -46,6 +48,8 @@ async def start(hub: Hub, node: OnlyNode = None) -> None:
     Waits until they serve clients, unless they cannot reach a majority of the nodes.
     """
     await ask_all(hub.select(node), Calls.begin)
+    for each in hub.select(node):
+        each.is_killed = False
     reachable = [
         each
         for each, found in (await hub.statuses()).items()

@@ -1,12 +1,12 @@
 """Searches the client requests that all nodes have recorded in their journals."""
 
 from contextlib import suppress
-from operator import itemgetter
+from operator import attrgetter
 from typing import Annotated
 
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.hub import Hub
-from kbroker.harness.control.journal import BYTES_MAX, ENTRIES_MAX
+from kbroker.harness.control.journal import BYTES_MAX, ENTRIES_MAX, Entry
 from kbroker.harness.control.link import LinkClosed
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.signatures import About
@@ -39,34 +39,33 @@ async def find(
     """List the recent requests of clients as `requests`, oldest first."""
     wanted = Filter(api, node, topic, partition, group, client_id, transactional_id)
     check_filter(hub, wanted)
+    entries, warnings = await find_entries(hub, wanted, failed, last)
+    result: Fields = {"requests": [each.fields() for each in entries]}
+    return result | {"warnings": warnings} if warnings else result
+
+
+async def find_entries(
+    hub: Hub, wanted: Filter, failed: bool | None = None, last: int | None = None
+) -> tuple[list[Entry], list[str]]:
+    """Return the entries of all journals, oldest first, and a warning if some were dropped."""
     entries, dropped = hub.journal.find(wanted, failed, last), list(hub.journal.dropped.items())
-    for each in hub.select(node):
+    for each in hub.select(wanted.node):
         with suppress(LinkClosed):  # the hub has what it handed over
             found, gone = await each.ask(
                 Calls.requests, wanted=tuple(wanted), failed=failed, last=last
             )
-            entries += found
+            entries += (Entry(*packed) for packed in found)
             dropped += gone.items()
-    entries = sorted(entries, key=itemgetter("time"))[-(last or 0) :]
-    result: Fields = {"requests": list(map(_shown, entries))}
-    since_s = entries[0]["time"] if len(entries) == last else 0
+    entries = sorted(entries, key=attrgetter("time_s"))[-(last or 0) :]
+    since_s = entries[0].time_s if len(entries) == last else 0
     incomplete = {
         name
         for (node_id, name), time_s in dropped
-        if time_s > since_s and wanted.accepts(name, node_id, client_id)
+        if time_s > since_s and wanted.accepts(name, node_id, wanted.client_id)
     }
     if incomplete:
-        result["warnings"] = [
+        return entries, [
             f"The journal has dropped older requests of {', '.join(sorted(incomplete))}. A node "
             f"keeps {ENTRIES_MAX:,} of each API, and {BYTES_MAX >> 20} MiB in total."
         ]
-    return result
-
-
-def _shown(entry: Fields) -> Fields:
-    shown = dict(entry)
-    targets = shown.pop("targets")
-    return shown | {
-        "groups": sorted({group for group, *_ in targets if group is not None}),
-        "topics": sorted({topic for _, topic, *_ in targets if topic is not None}),
-    }
+    return entries, []

@@ -11,6 +11,7 @@ from typing import Annotated, Final, TypeAlias
 from kbroker.client.admin.cluster_state import ElectionType, elect_leaders
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError, unknown
+from kbroker.harness.control.history import History
 from kbroker.harness.control.hub import Hub, Snapshot
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.node import ask_all
@@ -101,10 +102,11 @@ async def _replace(hub: Hub, snapshot: Snapshot) -> None:
         hub.begin_chaos()
         hub.strict_refusals.clear()
         hub.journal.clear()
-        hub.refused_batches.clear()
+        hub.history = History()
         hub.clock = snapshot.clock
         hub.resets += 1
         for node in hub.select(None):
+            node.is_killed = False
             node.is_paused, node.release = False, snapshot.releases.get(node.id)
             await node.ask(Calls.write_files, files=snapshot.files[node.id])
         if hub.interceptor is not None:

@@ -82,10 +82,12 @@ ROUTES: Final[dict[str, Methods]] = {
 class _Guarded(Guarded):
     """Guards that ask for a login, and refuse in the form that Confluent's clients can read."""
 
+    on_refusal: Callable[[str], None]
     scheme = "Basic"
     unauthorized = "The login is missing or wrong. Send it with HTTP Basic authentication."
 
     def refuse(self, status: HTTPStatus, message: str) -> Response:
+        self.on_refusal(f"{status:d} {message}")
         response = error_response(status, message, error_code=status)
         if status is HTTPStatus.UNAUTHORIZED:
             response.headers["WWW-Authenticate"] = 'Basic realm="Schema Registry"'
@@ -99,6 +101,7 @@ def registry_app(
     *,
     validates: bool = True,
     is_strict: bool = False,
+    on_refusal: Callable[[str], None] = lambda _: None,
 ) -> ASGIApp:
     """Create the application, which is open to all unless it has a `login`.
 
@@ -115,6 +118,7 @@ def registry_app(
             media_types.check(request.headers.get("content-type"), accept, tolerance)
             text = await serve(request, handle, path)
         except RegistryError as error:
+            on_refusal(f"{request.method} {request.scope['path']}: {error.status:d} {error}")
             content = json.dumps({"error_code": error.code, "message": str(error)})
             return Response(content, error.status, media_type=media_type)
         if text == "null":
@@ -135,7 +139,9 @@ def registry_app(
 
     route = Route("/{path:path}", respond, methods=["GET", "POST", "PUT", "DELETE"])
     token = None if login is None else basic_credentials(login)
-    return _Guarded(Starlette(routes=[route]), token, hosts=hosts, body_bytes_max=BODY_BYTES_MAX)
+    app = _Guarded(Starlette(routes=[route]), token, hosts=hosts, body_bytes_max=BODY_BYTES_MAX)
+    app.on_refusal = on_refusal
+    return app
 
 
 def find_route(raw_path: str) -> tuple[Methods, dict[str, str]]:

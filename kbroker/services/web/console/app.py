@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import Cluster
     from kbroker.harness.control.hub import Hub
+    from kbroker.harness.control.kept.archive import Manifest
     from kbroker.harness.control.messages import Fields
     from kbroker.services.web.hosts import Hosts
 
@@ -109,7 +110,7 @@ class Console:
     checked: Hub | None = None  # whose findings it shows, even without `control`
     registry: schemas.Request | None = None
     encode: Encode | None = None
-    is_read_only: bool = False  # the brokers refuse changes, so the pages offer none
+    kept: Manifest | None = None  # of a failed test, whose brokers refuse changes
 
     async def call(self, name: str, arguments: Fields) -> Fields:
         """Carry out a call. Raises ControlError or ClientError."""
@@ -118,10 +119,13 @@ class Console:
                 "has_control": self.control is not None,
                 "has_check": self.checked is not None,
                 "has_registry": self.registry is not None,
-                "is_read_only": self.is_read_only,
+                "is_read_only": self.kept is not None,
+                "has_story": self.kept is not None,
                 "choices": _choices(),
                 "rules": {} if self.checked is None else rules.descriptions(),
             }
+        if name == "story" and self.kept is not None:
+            return self.kept.first_page()
         if name in SCHEMA_CALLS:
             return await self._call_registry(SCHEMA_CALLS[name], arguments)
         if name == "findings":
@@ -139,6 +143,8 @@ class Console:
             async with self.connect() as client:
                 context = Context(client, self.decode, encode=self.encode)
                 result = await CALLS[name].function(context, **given) or {}
+                if name == "cluster" and self.kept is not None:
+                    _show_absent_nodes(dict(self.kept.story.absent_nodes), result, context)
                 return result | {"warnings": context.warnings}
         raise ControlError(
             f"The cluster did not respond in {CALL_TIMEOUT_S:g} s. A change may still take effect."
@@ -152,6 +158,17 @@ class Console:
             return await operation.function(schemas.Registry(self.registry), **given) or {}
         raise ControlError(
             f"The registry did not respond in {CALL_TIMEOUT_S:g} s. A change may still take effect."
+        )
+
+
+def _show_absent_nodes(states: dict[int, str], overview: Fields, context: Context) -> None:
+    """Give the nodes of a failed test their states at the time of the failure."""
+    for node in overview["nodes"]:
+        node["state"] = states.get(node["id"], node["state"])
+    if states:
+        context.warnings.append(
+            "The nodes' states are those at the failure. Leaders, replicas and the quorum are "
+            "those of the opened copy, in which all nodes run."
         )
 
 

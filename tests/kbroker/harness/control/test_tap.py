@@ -39,7 +39,7 @@ class Tapped(Leader):
         return 1, True  # every rule hits
 
     def entries(self):
-        return self.tap.journal.find(Filter(), None)
+        return [e.fields() | {"targets": e.targets} for e in self.tap.journal.find(Filter(), None)]
 
     def outcomes(self):
         return [(each["outcome"], each["errors"]) for each in self.entries()]
@@ -226,7 +226,7 @@ async def test_an_entry_of_a_produce_names_its_transactional_id(leader):
     message.transactional_id = "copier"
     await leader.connect().send(message)
     (entry,) = leader.tap.journal.find(Filter(transactional_id="copier"), None)
-    assert entry["body"]["transactional_id"] == "copier"
+    assert entry.body["transactional_id"] == "copier"
 
 
 @pytest.mark.parametrize(("partitions", "is_converted"), [(10, False), (50, True)])
@@ -239,4 +239,4 @@ async def test_only_a_request_for_few_partitions_is_left_for_the_reader_to_conve
     else:
         message = write(*range(partitions), acks=1)
     leader.dispatcher.dispatch(frame_of(message), connection())
-    assert ("body" in leader.tap.journal.newest(api)) is is_converted
+    assert isinstance(leader.tap.journal.newest(api).request, bytes) is is_converted

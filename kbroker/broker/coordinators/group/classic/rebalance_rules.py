@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.group.deadlines import SyncDue
 from kbroker.broker.coordinators.group.records import GroupStored
+from kbroker.common.events import note_event
 from kbroker.common.text import count_text
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -118,6 +119,7 @@ class RebalanceRules:
         if missing:
             names = ", ".join(member.member_id for member in missing)
             log.info("group %s: removed members who did not rejoin: %s", group.group_id, names)
+            note_event("timeout", f"{names} did not rejoin in time", group=group.group_id)
 
         if not group.elect_joined_leader() and group.members:
             # Only static members remain, and none has rejoined. Wait for their sessions to expire.
@@ -244,6 +246,7 @@ class RebalanceRules:
         if member is None or member.has_satisfied_heartbeat:
             return
         log.info("group %s: the session of %s has expired", group.group_id, member_id)
+        note_event("timeout", f"the session of {member_id} expired", group=group.group_id)
         self.answer_removed(group, member, result)
         self.remove(group, member_id)
         if group.state in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):

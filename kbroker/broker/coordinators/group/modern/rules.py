@@ -13,6 +13,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, Generic
 
 from kbroker.broker.coordinators.group.records import WHOLE_GROUP, GroupRemoved
+from kbroker.common.events import note_event
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
 
@@ -224,6 +225,8 @@ class ModernRules(ABC, Generic[GroupT]):
         """Remove the member whose timer has expired."""
         # The member's tombstone cancels this, so it fires only if the append fails.
         self.timers.set(due.group_id, due.member_id, due.name, now.timer_ms + FENCE_RETRY_MS)
+        text = f"the {due.name} timeout of {due.member_id} expired"
+        note_event("timeout", text, group=group.group_id)
         return self.fence(group, [due.member_id], f"its {due.name} timeout has expired", now)
 
     def on_loaded(self, group: GroupT, now: Now) -> None:

@@ -97,7 +97,7 @@ class Interceptor:
         watch.note_fencing(response, failure)
 
     def _note_faults(self, api: str, watch: Watch[Any]) -> None:
-        watch.faults = self._journal.newest(api)["faults"]
+        watch.faults = self._journal.newest(api).faults
 
     def _serve(
         self, api: str, watch: Watch[Any], handle: Handle, request: Any, ctx: RequestContext

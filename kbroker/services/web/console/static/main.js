@@ -11,12 +11,14 @@ import { recordPage, recordsPage } from "./records.js";
 import { go, href, route } from "./route.js";
 import { schemaPage, schemasPage } from "./schemas.js";
 import { aclsPage, usersPage } from "./security.js";
+import { storyPage } from "./story.js";
 import { configsPage, partitionsPage, topicsPage } from "./topics.js";
 import { button, empty, heading, link, problem, table } from "./widgets.js";
 
 const THEME_KEY = "kbroker.theme";
 // A menu entry leads to the first of its pages.
 const MENU = [
+  { title: "Test", pages: { story: storyPage }, needs: "has_story" },
   { title: "Cluster", pages: { cluster: clusterPage } },
   {
     title: "Topics",
@@ -58,7 +60,7 @@ async function showPage() {
   const { signal } = (shown = new AbortController());
   if (location.hash.startsWith("#token=")) {
     setToken(location.hash);
-    history.replaceState(null, "", href("cluster"));
+    history.replaceState(null, "", href(""));
     about = null;
   }
   try {
@@ -68,6 +70,7 @@ async function showPage() {
     return;
   }
   if (signal.aborted) return;
+  if (!route().path) history.replaceState(null, "", href(about.has_story ? "story" : "cluster"));
   const { path, query } = route();
   const entry = MENU.find((each) => Object.hasOwn(each.pages, path));
   const field = main.contains(document.activeElement) && document.activeElement.name;

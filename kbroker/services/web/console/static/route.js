@@ -2,7 +2,7 @@
 
 export function route() {
   const [path, ...query] = location.hash.replace(/^#\/?/, "").split("?");
-  return { path: path || "cluster", query: Object.fromEntries(new URLSearchParams(query.join("?"))) };
+  return { path, query: Object.fromEntries(new URLSearchParams(query.join("?"))) };
 }
 
 export function href(path, query = {}) {

@@ -6,13 +6,13 @@ import trio
 
 from kbroker.client.connection import CLIENT_ID
 from kbroker.drills.run.results.kafka_errors import errors_since, missing_topics
+from kbroker.harness.control.journal import Entry
 from tests.kbroker.drills.run.sandboxes import empty_sandbox
 
 
-def failed_with(error, topics):
-    """Return the other fields of a journal's entry, as it stores them."""
-    targets = marshal.dumps([(None, each, None, None) for each in topics])
-    return {"errors": [error], "targets": targets, "body": marshal.dumps({}), "size_bytes": 1}
+def failed(ago_s, client_id, api, error, topics):
+    request = marshal.dumps((marshal.dumps({}), [(None, each, None, None) for each in topics]))
+    return Entry(time.time() - ago_s, 1, api, 0, client_id, "", "", "", request, 1, [error], [])
 
 
 async def test_only_the_services_unusual_errors_of_the_round_are_named_and_each_once():
@@ -25,8 +25,7 @@ async def test_only_the_services_unusual_errors_of_the_round_are_named_and_each_
         (2, "app", "Fetch", "OFFSET_OUT_OF_RANGE"),
         (1, "app", "OffsetFetch", "NOT_COORDINATOR"),
     ]:
-        entry = {"time": time.time() - ago_s, "node": 1, "api": api, "client_id": client_id}
-        hub.journal.add(entry | failed_with(error, [None]))
+        hub.journal.add(failed(ago_s, client_id, api, error, [None]))
     assert await errors_since(hub, trio.current_time() - 600) == [
         ("OffsetFetch", "NOT_COORDINATOR"),
         ("Fetch", "OFFSET_OUT_OF_RANGE"),
@@ -41,7 +40,6 @@ async def test_a_topic_is_missing_if_it_does_not_exist_and_the_service_has_not_w
     hub, error = empty_sandbox().hub, "UNKNOWN_TOPIC_OR_PARTITION"
     hub.client = lambda: nullcontext(Cluster())
     for ago_s, topics in [(900, ["optional"]), (700, ["old"]), (5, ["dlq", "orders", "optional"])]:
-        entry = {"time": time.time() - ago_s, "node": 1, "api": "Metadata", "client_id": "app"}
-        hub.journal.add(entry | failed_with(error, topics))
+        hub.journal.add(failed(ago_s, "app", "Metadata", error, topics))
     now_s = trio.current_time()
     assert await missing_topics(hub, [("Metadata", error)], now_s - 600, now_s - 800) == ["dlq"]

@@ -1,0 +1,80 @@
+"""Finds in the copied logs the batches that a request wrote or fetched. All calls block."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import defaultdict
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from kbroker.storage.errors import StorageError
+from kbroker.storage.file_names import LOG
+from kbroker.storage.record import any_format
+from kbroker.storage.record.batch import MAGIC
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from kbroker.harness.control.calls import Files
+    from kbroker.storage.record.batch import BatchHeader
+    from kbroker.storage.record.record import Record
+
+    Batch = tuple[int, BatchHeader, memoryview]  # with its first offset
+
+
+class Logs:
+    def __init__(self, files: Files) -> None:
+        """Take the files of an archive, in which all replicas of a partition are equal."""
+        self._segments: dict[str, dict[str, bytes]] = defaultdict(dict)
+        self._batches: dict[str, list[Batch]] = {}
+        for path, content in files.items():
+            if content and path.endswith(LOG):
+                *_, partition, name = path.split("/")
+                self._segments[partition][name] = content
+
+    def extent(self, partition: str, offset: int, end: int, size_bytes: int) -> tuple[int, int]:
+        """Return the end offset of so many bytes of batches, at least one, and their records.
+
+        The end offset is `offset` if the log no longer has that.
+        """
+        reached, count = offset, 0
+        for first, header, _ in self._between(partition, offset, end):
+            size_bytes -= header.size_bytes
+            if size_bytes < 0 and reached > offset:
+                break
+            reached = header.last_offset + 1
+            stored = header.record_count if header.magic == MAGIC else reached - first
+            count += 0 if header.is_control else min(stored, reached - offset)
+        return reached, count
+
+    def after_markers(self, partition: str, offset: int) -> int:
+        """Return the first offset from `offset` on that is not a transaction marker."""
+        while any(each.is_control for _, each, _ in self._between(partition, offset, offset + 1)):
+            offset += 1
+        return offset
+
+    def records(self, partition: str, offset: int, end: int) -> Iterator[Record]:
+        with suppress(StorageError):  # the page of the records reports a damaged batch
+            for _, header, batch in self._between(partition, offset, end):
+                if not header.is_control:
+                    records = any_format.records(batch, header)
+                    yield from (each for each in records if offset <= each.offset < end)
+
+    def _between(self, partition: str, offset: int, end: int) -> Iterator[Batch]:
+        if partition not in self._batches:
+            self._batches[partition] = list(self._parse(partition))
+        batches = self._batches[partition]
+        first = bisect_left(batches, offset, key=lambda each: each[1].last_offset)
+        for index in range(first, len(batches)):
+            if batches[index][0] >= end:
+                return
+            yield batches[index]
+
+    def _parse(self, partition: str) -> Iterator[Batch]:
+        for _, content in sorted(self._segments[partition].items()):
+            with suppress(StorageError):  # the end of a segment may be preallocated or half written
+                for header, batch in any_format.batches(memoryview(content), partial_tail=True):
+                    first = header.base_offset
+                    if header.magic != MAGIC:  # whose header has only the last offset
+                        first = next((e.offset for e in any_format.records(batch, header)), first)
+                    yield first, header, batch

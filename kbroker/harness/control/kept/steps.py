@@ -1,0 +1,249 @@
+"""Says what each request of the journal did. Lookups of metadata and heartbeats are left out."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.broker.apis import APIS
+from kbroker.client.admin.groups import assigned_partitions, subscribed_topics
+from kbroker.client.records.reading import BEGINNING, END
+from kbroker.common.security.principal import ANONYMOUS
+from kbroker.harness.control.acknowledgements import VERBS
+from kbroker.harness.control.failure_report import blamed, rules_text
+from kbroker.harness.control.history import brief
+from kbroker.harness.control.journal import EMBEDDED_BYTES_MAX
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from kbroker.harness.control.journal import Entry
+    from kbroker.harness.control.messages import Fields
+
+    from .logs import Logs
+
+_ROUTINE: Final = {
+    *(each.name for each in APIS if each.is_read_only),
+    *("Heartbeat", "AddPartitionsToTxn", "AddOffsetsToTxn", "InitProducerId"),
+    *("GetTelemetrySubscriptions", "PushTelemetry"),
+}
+_POSITIONS: Final = {BEGINNING: "the earliest offset", END: "the latest offset"}
+
+
+@dataclass(slots=True)
+class Step:
+    """One thing that happened, or several of the same kind once they are folded."""
+
+    kind: str
+    text: str
+    topic: str | None = None
+    partition: int | None = None
+    group: str | None = None
+    span: range | None = None  # the offsets that were written or read
+    records: int | None = None  # that the log has in the span, or that the test has read
+    next_offset: int | None = None  # after the span and the transaction markers that follow it
+    commits: list[int] = field(default_factory=list)
+    who: str = ""
+    first_s: float = 0.0
+    last_s: float = 0.0
+    times: int = 1
+
+
+class Requests:
+    """Turns entries, in the order of their arrival, into steps."""
+
+    def __init__(self, logs: Logs, deleted_s: dict[str, float]) -> None:
+        """Take the logs, and the time at which each deleted topic was last deleted."""
+        self._logs = logs
+        self._deleted_s = deleted_s
+        self._connections: dict[str | None, dict[tuple[int, str], int]] = defaultdict(dict)
+        # By connection and partition: a fetch session repeats only the offsets that have changed.
+        self._positions: dict[tuple[str, str | None, int], int] = {}
+        self._written: set[tuple[str | None, int, int]] = set()
+
+    def steps(self, entry: Entry) -> Iterator[Step]:
+        for step in (*self._effects(entry), *_errors(entry)):
+            # Clients often share their id, and only their connections tell them apart.
+            numbers = self._connections[entry.client_id]
+            number = numbers.setdefault((entry.node, entry.connection_id), len(numbers) + 1)
+            user = "" if str(entry.principal) == str(ANONYMOUS) else f" as {entry.principal}"
+            step.who = f"{entry.client_id or 'a client'} #{number}{user}"
+            step.text += rules_text(entry)
+            step.first_s = step.last_s = step.first_s or entry.ended_s or entry.time_s
+            yield step
+
+    def _effects(self, entry: Entry) -> Iterable[Step]:
+        if entry.api == "Fetch":
+            return self._fetches(entry, entry.body)
+        if entry.outcome != "done" or (entry.errors and not entry.failed_parts):
+            return ()
+        match entry.api:
+            case "Produce":
+                return self._writes(entry, entry.body)
+            case "OffsetCommit" | "TxnOffsetCommit":
+                return _commits(entry, entry.body)
+            case "ListOffsets" | "OffsetFetch":
+                return _lookups(entry, entry.body)
+            case "ShareFetch" | "ShareAcknowledge":
+                return _shares(entry, entry.body)
+        return () if entry.errors else _changes(entry, entry.body)
+
+    def _writes(self, entry: Entry, body: Fields) -> Iterator[Step]:
+        if body["acks"] == 0:
+            for name, index, _ in _partitions(entry, body["topic_data"], "partition_data"):
+                yield Step("write", f"sent records to {name}-{index} with acks=0", name)
+        for topic, index, offset, _, _ in entry.results:
+            text = f"wrote to {topic}-{index}{_transaction(body)}"
+            # A replicated write is stored, and may be fetched, before its response.
+            step = Step("write", text, topic, index, first_s=entry.time_s)
+            if self._measure(step, entry, offset, offset + 1, 0):
+                if (topic, index, offset) in self._written:
+                    step.text = f"retried a write to {topic}-{index}, which was stored only once"
+                self._written.add((topic, index, offset))
+            yield step
+
+    def _fetches(self, entry: Entry, body: Fields) -> Iterator[Step]:
+        is_committed, begun = body["isolation_level"] == 1, []
+        for name, index, part in _partitions(entry, body["topics"]):
+            if (entry.connection_id, name, index) not in self._positions:
+                begun.append((name, f"{name}-{index} at {part['fetch_offset']}"))
+            self._positions[entry.connection_id, name, index] = part["fetch_offset"]
+        if begun:
+            level = "read_committed" if is_committed else "read_uncommitted"
+            text = f"began to fetch with {level}: {', '.join(sorted(each for _, each in begun))}"
+            yield Step("read", text, begun[0][0], first_s=entry.time_s)
+        for topic, index, stable, end, size in entry.results:
+            step = Step("read", f"fetched from {topic}-{index}", topic, index)
+            offset = self._positions.get((entry.connection_id, topic, index))
+            if size and offset is not None:
+                self._measure(step, entry, offset, stable if is_committed else end, size)
+            if size:
+                yield step
+            elif is_committed:
+                text = f"cannot read {topic}-{index} from offset {stable} on: a transaction is open"
+                yield Step("read", text, topic, index)
+
+    def _measure(self, step: Step, entry: Entry, offset: int, end: int, size_bytes: int) -> bool:
+        """Give a step the offsets and the number of its records. Return False if they are gone."""
+        if entry.ended_s > self._deleted_s.get(step.topic or "", 0):
+            partition = f"{step.topic}-{step.partition}"
+            end, count = self._logs.extent(partition, offset, end, size_bytes)
+            if end > offset >= 0:
+                step.span, step.records = range(offset, end), count
+                step.next_offset = self._logs.after_markers(partition, end)
+                return True
+        step.text += " (the records are no longer in the log)"
+        return False
+
+
+def _errors(entry: Entry) -> Iterator[Step]:
+    is_waiting = entry.outcome == "pending" and (entry.faults or not entry.api.endswith("Fetch"))
+    if not (entry.has_failed or is_waiting):
+        return
+    group, topics = next(iter(entry.named("group")), None), entry.named("topic")
+    for error, names in blamed(entry).items():
+        what = " ".join([entry.api, *(names or entry.named("transactional_id"))])
+        message = next((f": {m}" for e, _, _, m in entry.failed_parts if m and e == error), "")
+        result = "had no response yet" if is_waiting else f"failed with {error}{message}"
+        is_missing = error in ("UNKNOWN_TOPIC_OR_PARTITION", "INVALID_TOPIC_EXCEPTION")
+        topic = next((each for each in names if each in topics and not is_missing), None)
+        yield Step("error", f"{what} on node {entry.node} {result}", topic, group=group)
+
+
+def _partitions(
+    entry: Entry, topics: list[Fields], inner: str = "partitions"
+) -> Iterator[tuple[str | None, int, Fields]]:
+    """Yield the partitions in a request's body, with their topics' names in place of ids."""
+    parts = (each for topic in topics for each in topic.get(inner, ()) if "more" not in each)
+    named = ((each.topic, each.partition) for each in entry.targets if each.partition is not None)
+    return ((*where, part) for where, part in zip(named, parts, strict=False))
+
+
+def _served(entry: Entry, body: Fields) -> Iterator[tuple[str | None, int, Fields]]:
+    failed = {(name, index) for _, name, index, _ in entry.failed_parts}
+    for topic, index, part in _partitions(entry, body["topics"]):
+        if failed.isdisjoint([(topic, index), (None, index), (None, None)]):
+            yield topic, index, part
+
+
+def _transaction(body: Fields) -> str:
+    return f" in a transaction of {name}" if (name := body.get("transactional_id")) else ""
+
+
+def _commits(entry: Entry, body: Fields) -> Iterator[Step]:
+    for topic, index, part in _served(entry, body):
+        text = f"committed {topic}-{index} for group {body['group_id']}{_transaction(body)}"
+        yield Step("commit", text, group=body["group_id"], commits=[part["committed_offset"]])
+
+
+def _lookups(entry: Entry, body: Fields) -> Iterator[Step]:
+    found = {(topic, index): offset for topic, index, offset, _, _ in entry.results}
+    if entry.api == "ListOffsets":
+        for topic, index, part in _served(entry, body):
+            what = _POSITIONS.get(part["timestamp"], f"the timestamp {part['timestamp']}")
+            offset = found.get((topic, index), -1)
+            text = f"looked up {what} of {topic}-{index}: {offset if offset >= 0 else 'none'}"
+            yield Step("read", text, topic)
+    elif found:
+        group = "".join(entry.named("group"))
+        listed = (
+            f"{t}-{i} {f'at {at}' if at >= 0 else 'has none'}" for (t, i), at in found.items()
+        )
+        text = f"looked up the committed offsets of group {group}: {', '.join(sorted(listed))}"
+        yield Step("read", text, group=group)
+
+
+def _shares(entry: Entry, body: Fields) -> Iterator[Step]:
+    group = body["group_id"]
+    for topic, index, part in _served(entry, body):
+        for batch in part["acknowledgement_batches"]:
+            types = batch.get("acknowledge_types", ())
+            if verbs := " or ".join(verb for kind, verb in VERBS.items() if kind in types):
+                span = range(batch["first_offset"], batch["last_offset"] + 1)
+                text = f"{verbs} records of {topic}-{index} for group {group}"
+                yield Step("commit", text, group=group, span=span, first_s=entry.time_s)
+    for topic, index, offset, end, delivery in entry.results:
+        text = f"acquired records of {topic}-{index} for group {group}, in delivery {delivery}"
+        yield Step("read", text, topic, index, group, range(offset, end))
+
+
+def _changes(entry: Entry, body: Fields) -> Iterator[Step]:
+    name = body.get("transactional_id")
+    if entry.api in ("JoinGroup", "SyncGroup", "LeaveGroup") or "GroupHeartbeat" in entry.api:
+        yield from (Step("group", e, group=body["group_id"]) for e in _membership(entry, body))
+    elif entry.api == "EndTxn":
+        verb = "committed" if body["committed"] else "aborted"
+        yield Step("commit", f"{verb} a transaction of {name}")
+    elif entry.api == "InitProducerId" and name:
+        yield Step("admin", f"initialized the transactional id {name}")
+    elif entry.api not in _ROUTINE:
+        yield Step(
+            "admin", f"sent {entry.api} {brief(body)}", min(entry.named("topic"), default=None)
+        )
+
+
+def _membership(entry: Entry, body: Fields) -> Iterator[str]:
+    group, epoch = f"group {body['group_id']}", body.get("member_epoch", 1)
+    if entry.api == "JoinGroup" or epoch == 0:
+        topics = body.get("subscribed_topic_names") or subscribed_topics(entry.embedded)
+        about = {
+            "subscription": ", ".join(map(str, topics)) or body.get("subscribed_topic_regex"),
+            "instance id": body.get("group_instance_id") or body.get("instance_id"),
+            "rebalance timeout in ms": body.get("rebalance_timeout_ms"),
+            "reason": body.get("reason"),
+        }
+        yield f"joined {group}{_details(about)}"
+    if entry.api == "LeaveGroup" or epoch < 0:
+        reason = " ".join(each.get("reason") or "" for each in body.get("members", ()))
+        yield f"left {group}{_details({'reason': reason.strip()})}"
+    elif entry.api == "SyncGroup" or entry.results:
+        assigned = [*assigned_partitions(entry.embedded), *(each[:2] for each in entry.results[1:])]
+        listed = ", ".join(sorted(f"{topic}-{index}" for topic, index in assigned))
+        is_cut = len(entry.embedded) == EMBEDDED_BYTES_MAX
+        yield f"was assigned {listed or ('its part' if is_cut else 'no partitions')} in {group}"
+
+
+def _details(values: dict[str, Any]) -> str:
+    listed = "; ".join(f"{name}: {each}" for name, each in values.items() if each)
+    return listed and f" ({listed})"

@@ -1,0 +1,41 @@
+// The first page of `kbroker open`: the failed test's name, its report and its timeline.
+
+import { call } from "./api.js";
+import { h, show } from "./dom.js";
+import { number, time } from "./format.js";
+import { badge, commas, heading, link, problem, section, table, warnings } from "./widgets.js";
+
+const TONES = { error: "bad", test: "warning", broker: "warning", write: "good", read: "string" };
+const seconds = (ms) => (ms / 1000).toFixed(3);
+
+function links({ topic, partition, offset, group }) {
+  const records = { topic, partition, start: offset !== null && "offset", at: offset, uncommitted: true };
+  return commas([topic && link("records", records, "records"), group && link("group", { group }, "group")].filter(Boolean));
+}
+
+const COLUMNS = [
+  ["Seconds", (row) => [seconds(row.first_ms), row.last_ms > row.first_ms && h("small", { class: "note" }, `to ${seconds(row.last_ms)}`)], "number"],
+  ["Kind", (row) => badge(row.kind, TONES[row.kind])],
+  ["Who", (row) => row.who, "wrap who"],
+  ["What", (row) => [
+    h("div", { class: row.kind === "error" && "bad" }, row.text, row.times > 1 && h("strong", {}, ` (${number(row.times)} times)`)),
+    row.samples.map((each) => h("div", { class: "muted" }, h("code", {}, each))),
+  ], "wrap"],
+  ["Open", links],
+];
+
+const render = (story) => [
+  heading(`${story.test || "A test"} failed`, h("span", { class: "muted" }, time(story.time_ms))),
+  story.report && section("Report", h("div", { class: "card" }, h("pre", {}, story.report))),
+  section("Timeline",
+    warnings(story),
+    story.rows.length > 0 && table(COLUMNS, story.rows),
+    story.rows.length > 0 && h("p", { class: "muted" }, "#1, #2 and so on are the connections of a client id; one client may have several. ",
+      "A client may fetch records that its application never gets.")),
+];
+
+export function storyPage({ signal }) {
+  const page = h("div", { class: "story" }, h("p", { class: "muted" }, "Loading…"));
+  call("story").then((story) => signal.aborted || show(page, render(story)), (error) => show(page, problem(error.message)));
+  return page;
+}

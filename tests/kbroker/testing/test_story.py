@@ -1,0 +1,145 @@
+"""The timeline of a failed test, and the causes that its report names."""
+
+import json
+import socket
+import time
+import zipfile
+from contextlib import closing, suppress
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
+
+import pytest
+from confluent_kafka import Consumer, Producer
+
+from kbroker.common.inputs import UserError
+from kbroker.compat.kit import waiting
+from kbroker.compat.kit.waiting import TIMEOUT_S
+from kbroker.harness.control.kept import archive, story
+from kbroker.harness.control.kept.steps import Step
+from kbroker.harness.control.kept.timeline import fold
+from kbroker.testing import broker
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from tests.kbroker.harness.control.clients import ask
+
+from .test_kept import SMALL, edited, report
+
+ROW = story.Row(0, 0, "test", "test", "text", 1, [], None, None, None, None)
+
+
+@pytest.fixture
+def fail(tmp_path, monkeypatch):
+    """Return a function that keeps a broker's data, and returns its report and its rows."""
+
+    def fail(kafka):
+        text = "\n".join(report(kafka, "test_it"))
+        (file,) = tmp_path.iterdir()
+        with zipfile.ZipFile(file) as files:
+            assert b"hunter2" not in files.read(archive.MANIFEST)
+        return text, archive.extract_archive(str(file), str(tmp_path / "copy")).story.rows
+
+    monkeypatch.setenv("KBROKER_TEST_KEEP_DIR", str(tmp_path))
+    return fail
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_the_timeline_has_what_the_clients_and_the_test_did_in_order(fail, protocol):
+    with broker(["t:1"], settings=SMALL) as kafka:
+        kafka.faults.add(api="Produce", error="NOT_ENOUGH_REPLICAS", count=1)
+        producer = Producer(kafka.client_settings())
+        for value in (b"a", None):
+            producer.produce("t", value, b"k")
+            assert producer.flush(TIMEOUT_S) == 0
+        del producer
+        keys = {"group.id": "g", "group.protocol": protocol, "auto.offset.reset": "earliest"}
+        with closing(Consumer(kafka.client_settings() | keys)) as consumer:
+            consumer.subscribe(["t"])
+            assert len(consumer.consume(2, TIMEOUT_S)) == 2
+        kafka.kill()
+        text, rows = fail(kafka)
+    assert "Node 1 was killed by the test." in text
+    left = iter(rows)
+    for start in [
+        "started with the topics t (1 partition)",
+        "faults.add(api='Produce', error='NOT_ENOUGH_REPLICAS', count=1): fault rule 1",
+        "Produce t on node 1 failed with NOT_ENOUGH_REPLICAS",
+        "wrote to t-0: 2 records at offsets 0 to 1",
+        "joined group g (subscription: t;",
+        "was assigned t-0 in group g",
+        "looked up the committed offsets of group g: t-0 has none",
+        "looked up the earliest offset of t-0: 0",
+        "fetched from t-0: 2 records at offsets 0 to 1",
+        "committed t-0 for group g: offset 2",
+        "left group g",
+        "kill()",
+    ]:
+        assert any(each.text.startswith(start) for each in left), (start, [e.text for e in rows])
+    (written,) = (each for each in rows if each.samples)
+    assert written[-5:] == (["0: key k, value a", "1: key k, value null"], "t", 0, 0, None)
+
+
+@pytest.mark.slow
+def test_refused_logins_handshakes_and_schemas_are_named_without_secrets(fail):
+    with broker(secure=True, registry=True) as kafka:
+        kafka.users.set("carol", "hunter2")
+        producer = Producer(kafka.client_settings() | {"sasl.password": "hunter2"})
+        producer.produce("t", b"a")
+        with socket.create_connection((kafka.host, kafka.port)) as plain, suppress(OSError):
+            plain.sendall(bytes(64))
+            plain.recv(100)
+        url, headers = (
+            f"{kafka.registry_url}/subjects/s/versions",
+            {"Content-Type": "application/json"},
+        )
+        with pytest.raises(HTTPError) as refused:
+            urlopen(Request(url, json.dumps({"schema": "{"}).encode(), headers))
+        refused.value.close()
+        causes = "SASL login failed", "TLS handshake failed", "POST /subjects/s/versions: 422"
+        waiting.until(lambda: all(e in "".join(kafka._remote.call("report", {})) for e in causes))
+        del producer
+        _, rows = fail(kafka)
+    assert all(any(cause in each.text for each in rows) for cause in causes)
+
+
+def test_the_report_says_what_retention_has_deleted_and_why(kafka):
+    kafka.produce("t", [{"value": "a", "timestamp": (seconds := int(time.time()))}] * 3)
+    kafka.clock.advance(600)
+    lines = report(kafka)
+    line = lines[lines.index("Retention:") + 1]
+    assert f"3 offsets of t-0, because the timestamp {seconds} was older than retention.ms=" in line
+    assert line.endswith("not seconds")
+
+
+@pytest.mark.kafka(topics=["good"], settings={"auto.create.topics.enable": False})
+def test_the_report_blames_each_error_on_its_own_topic(kafka):
+    topics = [MetadataRequestTopic(name=each) for each in ("good", "gone", "b@d")]
+    ask(kafka, MetadataRequest(topics=topics))
+    errors = {each.split()[-1]: each.split()[3:5] for each in report(kafka) if "Metadata" in each}
+    assert errors == {
+        "UNKNOWN_TOPIC_OR_PARTITION": ["gone", "from"],
+        "INVALID_TOPIC_EXCEPTION": ["b@d", "from"],
+    }
+
+
+def test_a_loop_is_folded_up_to_a_jump_of_its_offsets_or_an_operation():
+    def loop(*offsets):
+        for each in offsets:
+            yield Step("read", "read", span=range(each, each + 1))
+            yield Step("commit", "commit", commits=[each + 1])
+
+    rows = fold([*loop(0, 1, 2, 1), Step("test", "kill"), *loop(2)], across=("read", "commit"))
+    expected = [range(3), [1, 2, 3], range(1, 2), [2], [], range(2, 3), [3]]
+    assert [each.span or each.commits for each in rows] == expected
+
+
+def test_open_refuses_an_invalid_timeline_and_escapes_and_cuts_its_texts(tmp_path):
+    def rows_of(rows):
+        file = edited(tmp_path, story=[rows, [], []])
+        return archive.extract_archive(str(file), str(tmp_path / "copy")).story.rows
+
+    wrong = [[ROW._replace(**{name: {"a": 1}})] for name in ROW._fields]
+    for rows in (*wrong, None, [[]], [ROW._replace(offset=-1)], [ROW] * (story.ROWS_MAX + 1)):
+        with pytest.raises(UserError, match="damaged"):
+            rows_of(rows)
+    (row,) = rows_of([ROW._replace(text="\x1b\ud800" * 9999)])
+    assert row.text.isprintable()
+    assert len(row.text) == story.TEXT_MAX
