@@ -81,7 +81,7 @@ func New(ctx context.Context, options ...Option) (*Broker, error) {
 }
 
 func newForTest(ctx context.Context, test string, options []Option) (*Broker, error) {
-	b, err := start(ctx, with(fields{}, options))
+	b, err := start(ctx, test, with(fields{}, options))
 	if err != nil {
 		// A test may expect the error, whose inputs are not known.
 		if failure := preventCaching(); failure != nil {
@@ -95,7 +95,7 @@ func newForTest(ctx context.Context, test string, options []Option) (*Broker, er
 	return b, nil
 }
 
-func start(ctx context.Context, params fields) (*Broker, error) {
+func start(ctx context.Context, test string, params fields) (*Broker, error) {
 	program, _ := params["program"].(string)
 	delete(params, "program")
 	variables := environment()

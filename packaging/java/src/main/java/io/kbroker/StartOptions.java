@@ -16,6 +16,11 @@ public final class StartOptions extends Arguments<StartOptions> {
 
     /** Starts a fresh broker or cluster, and waits until it serves clients. Each call starts another. */
     public KBroker start() {
+        return startFor("");
+    }
+
+    /** Starts as {@link #start()} does. If a failed check keeps the data, its file is named for the test. */
+    public KBroker startFor(String test) {
         var params = new LinkedHashMap<>(values);
         var settings = new LinkedHashMap<>(Result.map(values.get("settings"), Result::string));
         for (String key : RUN_KEYS) {
@@ -32,6 +37,7 @@ public final class StartOptions extends Arguments<StartOptions> {
         if (!System.getProperty("kbroker.keep.dir", "").isEmpty()) {
             environment.put("KBROKER_TEST_KEEP_DIR", System.getProperty("kbroker.keep.dir"));
         }
+        environment.put("KBROKER_TEST_NAME", test);
         params.put("environment", environment);
         params.put("directory", Path.of("").toAbsolutePath().toString());
         return KBroker.launch(params);

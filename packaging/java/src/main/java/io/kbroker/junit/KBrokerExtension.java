@@ -103,8 +103,10 @@ final class KBrokerExtension implements BeforeAllCallback, BeforeEachCallback, A
         var declaration = Declaration.of(context);
         // A store also finds the keys of its parents, so the key names its owner.
         var key = List.of(declaration.owner().getUniqueId(), declaration.options());
+        String name = declaration.owner().getTestMethod().map(Method::getName)
+                .orElse(context.getRequiredTestClass().getSimpleName());
         return declaration.owner().getStore(NAMESPACE)
-                .getOrComputeIfAbsent(key, absent -> new Running(declaration.options().start()), Running.class)
+                .getOrComputeIfAbsent(key, absent -> new Running(declaration.options().startFor(name)), Running.class)
                 .kafka();
     }
 
