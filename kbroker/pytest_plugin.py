@@ -23,7 +23,6 @@ from __future__ import annotations
 import inspect
 import os
 import sys
-import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
@@ -238,11 +237,11 @@ class _Outcomes:
     """Has a report made for the failures that pytest tells of only after a broker has stopped."""
 
     def __init__(self, config: pytest.Config) -> None:
-        from kbroker.local.current_run import RUN
+        from kbroker.system.current_run import RUN
 
         self._run = RUN
         if RUN.test is None:  # else this is a session inside a test
-            RUN.began_s = getattr(config, "workerinput", {}).get(BEGAN, time.time())
+            RUN.begin(getattr(config, "workerinput", {}).get(BEGAN))
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_configure_node(self, node: Any) -> None:

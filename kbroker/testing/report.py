@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.harness.control.errors import ControlError
-from kbroker.local.current_run import RUN
 from kbroker.local.kept_files import NOT_KEPT, discard, publish
+from kbroker.system.current_run import RUN
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -25,10 +25,10 @@ from kbroker.harness.control.kept import archive
 from kbroker.harness.control.kept.opening import opened
 from kbroker.harness.control.operations import perform
 from kbroker.local import kept_files
-from kbroker.local.current_run import RUN
+from kbroker.system.current_run import RUN
 from kbroker.testing import broker, cluster
-from kbroker.testing.report import sections
 
+from .failed_tests import EMPTY, NODE, SMALL, edited, report
 from .inner import Session
 
 KBROKER = [sys.executable, "-m", "kbroker"]
@@ -46,28 +46,12 @@ command.print = checked_print
 sys.exit(main())
 """
 WEEK_S = 7 * 86_400
-SMALL = {"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
-EMPTY = archive.Manifest("a/../b::c[\n]", 0, "", False, [])
-NODE = archive.KeptNode(1, {}, [0], 0)
 
 
 @pytest.fixture
 def kept(tmp_path, monkeypatch):
     monkeypatch.setenv("KBROKER_TEST_KEEP_DIR", str(tmp_path / "kept"))
     return tmp_path / "kept"
-
-
-def report(kafka, failed_test=""):
-    return dict(sections(failed_test))[f"Kafka at {kafka.bootstrap}"].splitlines()
-
-
-def edited(directory, **changes):
-    """Write the file of one node, with other fields in its manifest."""
-    fields = EMPTY._asdict() | {"format": archive.FORMAT, "nodes": [NODE]} | changes
-    with zipfile.ZipFile(path := directory / "edited.kbroker", "w") as files:
-        files.writestr(archive.MANIFEST, json.dumps(fields))
-        files.writestr("1/0/meta.properties", "")
-    return path
 
 
 @contextmanager

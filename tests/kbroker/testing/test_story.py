@@ -21,7 +21,7 @@ from kbroker.testing import broker
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.kbroker.harness.control.clients import ask
 
-from .test_kept import SMALL, edited, report
+from .failed_tests import SMALL, edited, report
 
 ROW = story.Row(0, 0, "test", "test", "text", 1, [], None, None, None, None)
 

@@ -19,7 +19,6 @@ from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform
 from kbroker.harness.control.reports import NO_ACCOUNT, chaos_text, errors_of
 from kbroker.harness.control.seed import read_seed
-from kbroker.local.current_run import RUN
 from kbroker.local.secure import SECURE_DIR
 from kbroker.services.registry import REGISTRY_URL_VARIABLE, encode_seed, require_registry
 from kbroker.services.web import (
@@ -28,6 +27,7 @@ from kbroker.services.web import (
     METRICS_URL_VARIABLE,
     require_extra,
 )
+from kbroker.system.current_run import RUN
 
 from .hub_file import HUB_FILE_KEY, write_hub_file
 

@@ -15,6 +15,10 @@ class Run:
         self.began_s = time.time() - ASSUMED_RUN_S
         self._test: tuple[int, str | None] = (0, None)
 
+    def begin(self, began_s: float | None) -> None:
+        """Begin a run now, or join one that another process has begun."""
+        self.began_s = time.time() if began_s is None else began_s
+
     @property
     def test(self) -> str | None:
         """The test whose outcome the plugin will tell. A fork of the test is not told."""

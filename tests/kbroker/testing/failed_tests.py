@@ -1,0 +1,24 @@
+"""The report and the file of a failed test."""
+
+import json
+import zipfile
+
+from kbroker.harness.control.kept import archive
+from kbroker.testing.report import sections
+
+SMALL = {"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
+EMPTY = archive.Manifest("a/../b::c[\n]", 0, "", False, [])
+NODE = archive.KeptNode(1, {}, [0], 0)
+
+
+def report(kafka, failed_test=""):
+    return dict(sections(failed_test))[f"Kafka at {kafka.bootstrap}"].splitlines()
+
+
+def edited(directory, **changes):
+    """Write the file of one node, with other fields in its manifest."""
+    fields = EMPTY._asdict() | {"format": archive.FORMAT, "nodes": [NODE]} | changes
+    with zipfile.ZipFile(path := directory / "edited.kbroker", "w") as files:
+        files.writestr(archive.MANIFEST, json.dumps(fields))
+        files.writestr("1/0/meta.properties", "")
+    return path
