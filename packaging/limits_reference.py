@@ -38,7 +38,7 @@ from kbroker.services.registry import formats, schema
 from kbroker.services.registry.api import app, call
 from kbroker.services.registry.formats.protobuf import parser as protobuf_parser
 from kbroker.services.web import connection, connection_quota, control, guards
-from kbroker.services.web.console import lag, rows, scan
+from kbroker.services.web.console import held_back, lag, rows, scan
 from kbroker.services.web.console.app import CALL_TIMEOUT_S
 from kbroker.testing.kafka import START_TIMEOUT_S
 
@@ -145,6 +145,10 @@ def _console() -> dict[str, str]:
         "merging by timestamp": (
             f"{scan.MERGED_MAX:,} partitions, or as many as can be read in about "
             f"{_time(scan.SCAN_S)}; beyond that, records are in order only within each partition"
+        ),
+        "conditions of a filter": f"{_in_script('CONDITIONS_MAX', 'filter.js')}",
+        "counting the records that transactions hold back": (
+            f'about {_time(held_back.COUNT_S)}; after that, the page says "up to"'
         ),
         "an export": _size(_in_script("EXPORT_BYTES_MAX", "export.js")),
         "forms whose input is remembered": f"the last {_in_script('REMEMBERED_MAX', 'produce.js')}",

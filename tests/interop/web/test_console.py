@@ -51,7 +51,7 @@ def test_the_console_creates_writes_reads_and_deletes_a_topic(page, visit):
     shows(page, "7b 22 69 64")
 
     submit(page, "Empty topic", "Empty")
-    expect(page.get_by_text("There are no records yet")).to_be_visible()
+    shows(page, "has deleted 1 record.")
     click(page, "Delete topic")
     page.keyboard.press("Enter")  # Cancel has the focus
     submit(page, "Delete topic", "Delete")

@@ -38,6 +38,14 @@ def test_escaped_json_and_a_long_key_are_readable_in_wide_and_narrow_windows(pag
         page.set_viewport_size({"width": width, "height": 720})
         for title in ("Key", "Value"):
             assert not page.locator(f"td[data-title={title}]").evaluate(IS_CUT)
+    shows(page, "258 (00 00 00 00 00 00 01 02)")
+
+    producer.produce("people", "the value stays", "k" * 200, headers={"h": "v" * 60})
+    assert producer.flush(TIMEOUT_S) == 0
+    page.set_viewport_size({"width": 900, "height": 720})
+    visit("records?topic=people&search=stays")
+    shows(page, "the value stays")
+    assert not page.locator("td[data-title=Value]").evaluate(IS_CUT)
 
 
 def test_a_schema_is_registered_checked_and_compared(page, visit):

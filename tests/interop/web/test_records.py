@@ -3,6 +3,7 @@
 import json
 import subprocess
 from contextlib import closing
+from urllib.parse import urlencode
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -24,12 +25,27 @@ MIXED = [
     {"value": json.dumps({"id": 20, "says": f'Zoë: "{MARKUP}"\n\u202e'}, indent=2)},
     {"value": "two\n  lines " * 60, "headers": [["a", '{"b":1}'], ["c", {"base64": "AP8="}]]},
 ]
+SALE_FIELDS = [
+    {"name": "price", "type": "float"},
+    {"name": "at", "type": {"type": "long", "logicalType": "timestamp-millis"}},
+]
+SALES = [
+    {
+        "subject": "sales-value",
+        "type": "AVRO",
+        "schema": {"type": "record", "name": "Sale", "fields": SALE_FIELDS},
+    },
+    *(
+        {"topic": "sales", "value": {"price": price, "at": at}, "value_subject": "sales-value"}
+        for price, at in ((19.99, 1717156800123), (19.98, 1717156800124))
+    ),
+]
 
 
 @pytest.fixture(scope="module")
 def served(tmp_path_factory):
-    topics = [{"topic": name} for name in ("avro", "dead", "retried", "edited", "long")]
-    lines = [*SCHEMA_LINES, *topics, *({"topic": "mixed", **each} for each in MIXED)]
+    topics = [{"topic": name} for name in ("avro", "dead", "retried", "edited", "long", "open")]
+    lines = [*SCHEMA_LINES, *SALES, *topics, *({"topic": "mixed", **each} for each in MIXED)]
     seed = write_seed(tmp_path_factory.mktemp("seed"), lines)
     options = "--listen=127.0.0.1:0", "--console=0", "--registry=0", f"--seed={seed}", SMALL
     with started("serve", *options) as found:
@@ -73,6 +89,55 @@ def test_the_table_names_each_format_and_whatever_it_shows_can_be_found(page, vi
         page.get_by_label("Filter").fill(text)
         page.keyboard.press("Enter")
         expect(column(page, "Offset")).to_have_text([str(offset)])
+
+
+@pytest.mark.full
+def test_each_value_equals_the_text_of_its_cell(page, visit):
+    visit("records?topic=mixed&start=oldest")
+    expect(column(page, "Value")).to_have_count(len(MIXED))
+    for offset, text in enumerate(column(page, "Value").all_inner_texts()):
+        visit(f"records?topic=mixed&field=value&{urlencode({'operand': text})}")
+        expect(column(page, "Offset")).to_have_text([str(offset)])
+
+
+def test_avro_floats_and_times_are_found_as_written_and_as_shown(page, visit):
+    for offset, query in (
+        (0, "field=price&operand=19.99"),
+        (1, "field=at&operand=1717156800124"),
+        (0, "field=at&operand=2024-05-31T12:00:00.123000%2B00:00"),
+        (1, "field=price&operator=is+less+than&operand=19.99"),
+        (0, "search=19.99"),
+        (1, "search=1717156800124"),
+    ):
+        visit(f"records?topic=sales&{query}")
+        expect(column(page, "Offset")).to_have_text([str(offset)])
+
+
+def test_conditions_are_added_and_removed_and_all_must_hold(page, visit):
+    visit("records?topic=mixed&field=value&operator=contains&operand=lines")
+    expect(column(page, "Offset").first).to_have_text("5")
+    click(page, "Key")
+    page.keyboard.type("65282\n")
+    shows(page, "No record matches")
+    page.get_by_role("button", name="Remove").first.click()
+    expect(column(page, "Offset")).to_have_text(["3"])
+
+
+@pytest.mark.full
+def test_a_search_and_an_export_say_what_an_open_transaction_holds_back(page, visit, served):
+    producer = Producer(
+        {"bootstrap.servers": served["KAFKA_BOOTSTRAP_SERVERS"], "transactional.id": "t"}
+    )
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    producer.produce("open", "tea")
+    assert producer.flush(TIMEOUT_S) == 0
+    visit("records?topic=open&search=tea")
+    shows(page, "No match before the open transactions")
+    click(page, "Export")
+    shows(page, "Open transactions hold back 1 record,", "dialog")
+    click(page.locator("dialog"), "Include uncommitted records", "link")
+    expect(column(page, "Value")).to_have_text(["tea"])
 
 
 def test_the_form_uses_the_topics_schema_and_remembers_its_input(page, visit):
@@ -128,13 +193,14 @@ def test_an_edited_record_keeps_its_schema_its_branches_and_its_message(page, vi
 @pytest.mark.full
 def test_records_filtered_by_a_field_are_exported_and_copied_for_produce(page, visit, served):
     visit("records?topic=mixed")
+    click(page, "Field")
     page.get_by_label("Field").fill("id")
     page.get_by_label("Comparison").select_option("is greater than")
     page.get_by_label("Compared with").fill("3")
-    click(page, "Apply")
-    expect(column(page, "Offset")).to_have_text(["4", "2", "0"])
     with page.expect_download() as download:
-        click(page, "Export")
+        click(page, "Export")  # which applies the filter
+    expect(column(page, "Offset")).to_have_text(["4", "2", "0"])
+    shows(page, "1 record could not be compared: there is no field id.", "dialog")
     shows(page, "Exported 3 records to mixed.jsonl", "dialog")
     lines = download.value.path().read_bytes()
     options = (

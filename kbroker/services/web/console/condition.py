@@ -1,40 +1,34 @@
-"""Compares a field of a JSON key or value with what the user has entered."""
+"""Checks a condition on a record's key, its value, a field of either, or a header."""
 
 from __future__ import annotations
 
-import json
 import re
-from decimal import Decimal
-from typing import TYPE_CHECKING, Final, NoReturn
+from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.control.errors import InvalidArgument, unknown
 
+from .operand import Number, Operand, json_text, parse_json
+from .rows import PREVIEW
 from .search import Search
+from .selector import Part, Uncompared
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
+
+    from .selector import Selected
 
 OPERATORS: Final = ("equals", "does not equal", "contains", "is greater than", "is less than")
-_NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]{1,8})?")
+_SIGNS: Final = {"is greater than": 1, "is less than": -1}
+_HEADER: Final = "header:"  # with a dot, it would hide the value's field named header
 _INDEX: Final = re.compile(r"\[([0-9]{1,9})\]")
-_PART: Final = re.compile(r"(key|value)(?=$|[.\[])")
-
-
-def _refuse_constant(name: str) -> NoReturn:
-    raise ValueError(f"{name} is not JSON")
-
-
-# Numbers stay text, and so keep their digits. Decoded decimals and 64-bit numbers are text anyway.
-_DECODER: Final = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=_refuse_constant)
-
-
-def parse_json(text: str) -> object:
-    """Parse JSON, also after the byte order mark that .NET writes and the page hides."""
-    return _DECODER.decode(text.removeprefix("\ufeff"))
+_PART: Final = re.compile(rf"(key|value)(?=$|[.\[])|{_HEADER}")
+_SPACES: Final = re.compile(r"[ \t\n\r\f]+")
+# A number, hex, or text with escapes may match bytes that do not contain it.
+_NOT_AS_STORED: Final = re.compile(r"^[-0-9a-f ()…]*$|\\", re.IGNORECASE)
 
 
 class Condition:
-    """A condition on a field such as `items.name`, `items[0]`, `key.id` or the whole `value`."""
+    """A condition on a field such as `items[0].name`, `key.id`, `header:trace` or all `value`."""
 
     def __init__(self, field: str, operator: str, operand: str) -> None:
         """Parse what the user has entered. Raises InvalidArgument."""
@@ -43,47 +37,103 @@ class Condition:
         if not (field := field.strip()):
             raise InvalidArgument("Enter the field to compare, such as customer.id.")
         named = _PART.match(field)
-        self.part = named[1] if named else "value"
-        path = field.removeprefix(self.part if named else "")
+        self._field = field
+        self._part = named[0] if named else "value"
+        path = field.removeprefix(self._part if named else "")
+        self._header = path.strip() if self._part == _HEADER else None
+        if self._header is not None:
+            path = ""
         self._path = path if path[:1] in ("", ".", "[") else f".{path}"
         self._operator = operator
-        self._operand = _unquoted(operand.strip())
-        self._number = _number(operand.strip())
-        self._search = Search(self._operand)
-        # A number has other spellings, and a tombstone has no bytes.
-        is_text = operator == "contains" or (operator == "equals" and self._number is None)
-        self._needs_operand = is_text and not self._search.is_in("null")
+        self._operand = Operand(operand)
+        self._search = Search(self._operand.text)
+        self._wants_text = operator == "contains" or (
+            operator not in _SIGNS and self._operand.is_text
+        )
+        # A batch is skipped only if it can have no record that must be counted as not compared.
+        is_always_compared = field in ("key", "value") and self._wants_text
+        is_stored = not (self._search.is_in("null") or _NOT_AS_STORED.search(self._operand.text))
+        self._needs_operand = is_always_compared and is_stored and operator != "does not equal"
 
     def may_hold_in(self, payload: bytes) -> bool:
-        """Return False only if the condition holds for no part of these bytes."""
+        """Return False only if `check` is False for each record without a schema in these bytes."""
         return not self._needs_operand or self._search.may_be_in(payload)
 
-    def holds(self, text: str | None) -> bool:
-        """Check a key or value. One without the field fails every condition."""
+    def check(self, found: Selected, *, shows_hex: bool) -> bool | Uncompared:
+        """Return whether the condition holds, or why that cannot be told."""
+        if self._header is None:
+            parts = [getattr(found, self._part)]
+        else:
+            parts = [Part(each) for name, each in found.record.headers if name == self._header]
+        if not parts:
+            return Uncompared(f"there is no header named '{self._header:.100}'")
         try:
-            content = None if text is None else parse_json(text)
-        except (ValueError, RecursionError):
-            content = text
-        found = list(_values_at(content, self._path))
-        texts = [
-            each if isinstance(each, str) else json.dumps(each)
-            for each in found
-            if not isinstance(each, dict | list)
-        ]
-        if self._operator == "contains":
-            return any(self._operand.casefold() in each.casefold() for each in texts)
-        if self._operator in ("equals", "does not equal"):
-            is_equal = 0 in map(self._compare, texts)
-            return is_equal if self._operator == "equals" else bool(found) and not is_equal
-        signs = (self._compare(each) for each in found if isinstance(each, str))
-        return (1 if self._operator == "is greater than" else -1) in signs
+            result = _any(self._check_part(each, shows_hex) for each in parts)
+        except RecursionError:
+            return Uncompared("the JSON is nested too deeply")
+        is_negated = self._operator == "does not equal" and isinstance(result, bool)
+        return not result if is_negated else result
 
-    def _compare(self, text: str) -> int | None:
-        """Return -1, 0 or 1, or None if only the operand is a number."""
-        if self._number is None:
-            return (text > self._operand) - (text < self._operand)
-        number = _number(text)
-        return None if number is None else int(number.compare(self._number))
+    def _check_part(self, part: Part, shows_hex: bool) -> bool | Uncompared:
+        """Check a key, value or header, with "equals" in the place of "does not equal"."""
+        if not self._path:
+            if any(self._matches_shown(each, part) for each in part.spellings(shows_hex)):
+                return True
+            if part.number is not None and self._operand.number is not None:
+                return self._check_value(Number(part.number), part)
+        is_null_check = not self._path and self._operand.entered == "null"
+        if part.error is not None and not is_null_check:
+            return Uncompared(f"the {self._part} cannot be decoded")
+        text = part.text
+        content = None if text is None else parse_json(text)
+        if content is text and part.is_binary and (self._path or not self._wants_text):
+            return Uncompared(f"the {self._part.rstrip(':')} is binary")
+        if values := list(_values_at(content, self._path)):
+            if self._operator in _SIGNS:  # an array's items are among the values
+                values = [each for each in values if not isinstance(each, list)]
+            return _any(self._check_value(each, part) for each in values)
+        if isinstance(content, dict | list):
+            return Uncompared(f"there is no field {self._field:.100}")
+        return Uncompared(f"the {self._part} is not a JSON object or array")
+
+    def _matches_shown(self, text: str, part: Part) -> bool:
+        operand = self._operand
+        if self._operator in _SIGNS:
+            return False
+        if self._operator == "contains":
+            return not operand.is_quoted and self._search.is_in(text)
+        if operand.is_quoted:
+            return text == operand.text
+        shown = _SPACES.sub(" ", text.removeprefix("\ufeff")).strip(" ")
+        is_long = part.size > (PREVIEW.header_bytes if self._header else PREVIEW.field_bytes)
+        return operand.text in (text, shown) or (is_long and self._search.is_shortened_from(text))
+
+    def _check_value(self, value: object, part: Part) -> bool | Uncompared:
+        operand = self._operand
+        if self._operator == "contains":
+            if isinstance(value, str):
+                return any(each.casefold() in value.casefold() for each in operand.spellings)
+            return self._search.is_in(json_text(value))
+        if self._operator in _SIGNS:
+            sign = operand.compare(value, is_avro=part.is_avro)
+            result = None if sign is None else sign == _SIGNS[self._operator]
+        else:
+            result = operand.equals(value, is_avro=part.is_avro)
+        if result is None:
+            return Uncompared(
+                f"{self._field:.100} and {operand.entered:.100} differ in type or unit"
+            )
+        return result
+
+
+def _any(results: Iterable[bool | Uncompared]) -> bool | Uncompared:
+    """Return True if any comparison holds, and False only if all of them could be made."""
+    outcome: bool | Uncompared = False
+    for each in results:
+        if each is True:
+            return True
+        outcome = outcome or each
+    return outcome
 
 
 def _values_at(content: object, path: str) -> Iterator[object]:
@@ -101,16 +151,3 @@ def _values_at(content: object, path: str) -> Iterator[object]:
             if index := _INDEX.match(path):
                 content, path = content[int(index[1]) :][:1], path[index.end() :]
             waiting += ((each, path) for each in content)
-
-
-def _number(text: str) -> Decimal | None:
-    return Decimal(text) if _NUMBER.fullmatch(text) else None
-
-
-def _unquoted(operand: str) -> str:
-    try:
-        return json.loads(operand) if operand.startswith('"') else operand
-    except ValueError as error:
-        raise InvalidArgument(
-            f"{operand:.100} begins with a quote, but is no JSON string."
-        ) from error

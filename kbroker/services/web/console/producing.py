@@ -42,14 +42,19 @@ async def produce(
     fields |= {"headers": parse_pairs(headers, "header"), **(more or {})}
     schemas = SchemaContext(topic, context.encode is not None)
     given = parse_given(fields, "The record", schemas, Notes())
-    if keep:
-        for name in (each for each in keep if each not in _KEPT):
-            raise unknown("part", name, _KEPT)
+    for name in (each for each in keep or () if each not in _KEPT):
+        raise unknown("part", name, _KEPT)
+    may_keep_partition = given.partition is None and (source or {}).get("topic") == topic
+    stored = None
+    if keep or may_keep_partition:
         stored = (await find(context, **_FIND.checked(source or {}))).record
-        given = given._replace(**{name: getattr(stored, name) for name in keep})
+        given = given._replace(**{name: getattr(stored, name) for name in keep or ()})
     if given.unencoded:
         if context.encode is None:
             raise ControlError("A subject needs --registry, or kbroker console --registry-url URL.")
         (given,) = await context.encode([given])
+    # Clients hash keys differently, and compaction replaces a value only within its partition.
+    if may_keep_partition and stored is not None and stored.key == given.key:
+        given = given._replace(partition=stored.partition)
     await partitions_of(context.cluster, topic, partition)
     await write_records(context.cluster, topic, [given])

@@ -16,12 +16,14 @@ from kbroker.harness.control.signatures import About
 from .condition import Condition
 from .context import ROWS_MAX, Context
 from .context import Search as Text
+from .held_back import count_held_back
 from .outcomes import add_outcomes
 from .rows import DETAIL, export_line, table_row
 from .scan import SCAN_S, Range, Scan
 from .search import Search
 from .selector import Selected, Selector
 
+CONDITIONS_MAX: Final = 10
 EXPORT_CHARACTERS: Final = 4 << 20  # after that, a page of an export ends
 TAIL_ROWS_MAX: Final = 200
 
@@ -29,7 +31,7 @@ At = Annotated[int | None, About("an offset, or a time in milliseconds")]
 Start = Annotated[Literal["newest", "oldest", "offset", "time"], About("where to begin")]
 Uncommitted = Annotated[bool, About("include open and aborted transactions")]
 Rest = Annotated[list[object] | None, About("the `rest` of the previous page")]
-Where = Annotated[list[str] | None, About("[field, operator, operand]")]
+Where = Annotated[list[str] | None, About("the field, operator and operand of each condition")]
 ShowsHex = Annotated[bool, About("the page shows text in hex too")]
 Partition = Annotated[int, About("the partition")]
 Offset = Annotated[int, About("the offset")]
@@ -50,7 +52,8 @@ async def read(
     """Read a page of records: backwards from the newest, or else forwards."""
     selector = _selector(context, search, where, shows_hex)
     scan = _scan(context, topic, selector, ROWS_MAX, uncommitted, is_backward=start == "newest")
-    logs = await _logs(context, scan, partition)
+    logs, unstable = await _logs(context, scan, partition)
+    held_back = await count_held_back(context.cluster, topic, unstable) if rest is None else None
     ranges = (
         await _seek(scan, list(logs.values()), start, at) if rest is None else _resume(logs, rest)
     )
@@ -62,6 +65,9 @@ async def read(
         "rows": rows,
         "ends": ends,
         "has_undecoded": selector.has_undecoded,
+        "deleted": sum(each.start for each in logs.values()),
+        "held_back": held_back,
+        "uncompared": selector.count_uncompared(left),
         **_progress(ranges, left),
     }
 
@@ -81,7 +87,8 @@ async def export(
     """Read the next lines of an export, which has each partition's records in their order."""
     selector = _selector(context, search, where, shows_hex)
     scan = _scan(context, topic, selector, ROWS_MAX, uncommitted, is_backward=False)
-    logs = await _logs(context, scan, partition)
+    logs, unstable = await _logs(context, scan, partition)
+    held_back = await count_held_back(context.cluster, topic, unstable) if rest is None else None
     ranges = (
         await _seek(scan, list(logs.values()), start, at) if rest is None else _resume(logs, rest)
     )
@@ -100,7 +107,12 @@ async def export(
         left[:1] = [left[0]._replace(start=offset)] if offset < left[0].end else []
     if selector.has_undecoded:
         context.warnings.append("Some records cannot be decoded, and were treated as bytes.")
-    return {"lines": lines, **_progress(ranges, left)}
+    return {
+        "lines": lines,
+        "held_back": held_back,
+        "uncompared": selector.count_uncompared(left),
+        **_progress(ranges, left),
+    }
 
 
 async def tail(
@@ -118,7 +130,8 @@ async def tail(
     selector = _selector(context, search, where, shows_hex)
     scan = _scan(context, topic, selector, TAIL_ROWS_MAX, uncommitted, is_backward=True)
     ranges = []
-    for index, first, end in (await _logs(context, scan, partition)).values():
+    logs, unstable = await _logs(context, scan, partition)
+    for index, first, end in logs.values():
         position = seen.get(index, first)
         # A position after the end belongs to a topic that has been deleted and created again.
         ranges.append(Range(index, position if first <= position <= end else first, end))
@@ -126,7 +139,13 @@ async def tail(
     rows, left = await scan.page(ranges)
     if uncommitted:
         await add_outcomes(context, topic, rows)
-    return {"rows": rows, "ends": [*seen.items()], "skipped": sum(r.end - r.start for r in left)}
+    return {
+        "rows": rows,
+        "ends": [*seen.items()],
+        "skipped": sum(r.end - r.start for r in left),
+        "held_back": await count_held_back(context.cluster, topic, unstable),
+        "uncompared": selector.count_uncompared(left),
+    }
 
 
 async def detail(context: Context, topic: Topic, partition: Partition, offset: Offset) -> Fields:
@@ -169,10 +188,13 @@ def checked_rows(rows: list[Any], width: int, name: str) -> list[list[int]]:
 
 
 def _selector(context: Context, search: str, where: list[str] | None, shows_hex: bool) -> Selector:
-    if where is not None and len(where) != 3:
-        raise InvalidArgument("where must be [field, operator, operand].")
-    condition = None if where is None else Condition(*where)
-    return Selector(context.decode, Search(search) if search else None, condition, shows_hex)
+    where = where or []
+    if len(where) % 3 or len(where) > 3 * CONDITIONS_MAX:
+        raise InvalidArgument(
+            f"where must be [field, operator, operand, ...], for up to {CONDITIONS_MAX} conditions."
+        )
+    conditions = [Condition(*where[at : at + 3]) for at in range(0, len(where), 3)]
+    return Selector(context.decode, Search(search) if search else None, conditions, shows_hex)
 
 
 def _resume(logs: dict[int, Range], rest: list[object]) -> list[Range]:
@@ -209,8 +231,10 @@ def _scan(
     )
 
 
-async def _logs(context: Context, scan: Scan, partition: int | None) -> dict[int, Range]:
-    """Return the readable offsets of each wanted partition that has a leader."""
+async def _logs(
+    context: Context, scan: Scan, partition: int | None
+) -> tuple[dict[int, Range], list[Range]]:
+    """Return the readable offsets of each wanted partition with a leader, and those held back."""
     cluster = context.cluster
     wanted = await partitions_of(cluster, scan.topic, partition)
     led = [each for each in wanted if cluster.has_leader(*each)]
@@ -218,9 +242,15 @@ async def _logs(context: Context, scan: Scan, partition: int | None) -> dict[int
         context.warnings.append(
             f"Left out for lack of a leader: {len(wanted) - len(led)} partitions."
         )
-    ends = await offsets_for(cluster, dict.fromkeys(led, END), scan.isolation)
+    # The high watermarks come first, or a record written in between would seem to be held back.
+    ends = highs = await offsets_for(cluster, dict.fromkeys(led, END), Isolation.READ_UNCOMMITTED)
+    if scan.isolation is Isolation.READ_COMMITTED:
+        ends = highs | await offsets_for(cluster, {e: END for e in led if highs[e]}, scan.isolation)
     starts = await offsets_for(cluster, {each: BEGINNING for each in led if ends[each]})
-    return {each[1]: Range(each[1], starts.get(each, 0), ends[each]) for each in led}
+    logs = {each[1]: Range(each[1], starts.get(each, 0), ends[each]) for each in led}
+    return logs, [
+        Range(each[1], ends[each], highs[each]) for each in led if ends[each] < highs[each]
+    ]
 
 
 async def _seek(scan: Scan, logs: list[Range], start: str, at: int | None) -> list[Range]:

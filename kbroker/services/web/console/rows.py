@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.client.record_json.forms import bytes_json, record_fields
 
-from .condition import parse_json
+from .operand import parse_json
 from .selector import Part
 
 if TYPE_CHECKING:
@@ -66,6 +66,8 @@ def _field(part: Part, bytes_max: int) -> Fields | None:
     }
     if part.decoded is not None:
         field |= {"decoded": part.decoded.text[:bytes_max], "schema_id": part.decoded.schema_id}
+    if part.number is not None:
+        field["number"] = str(part.number)  # JavaScript would round a long
     return field if part.error is None else field | {"error": part.error[:bytes_max]}
 
 
@@ -74,7 +76,4 @@ def _format(part: Part) -> str:
         return _SCHEMA_TYPES[part.decoded.schema_type]
     if part.is_binary:
         return "binary"
-    try:
-        return "JSON" if isinstance(parse_json(part.text or ""), dict | list) else "text"
-    except (ValueError, RecursionError):
-        return "text"
+    return "JSON" if isinstance(parse_json(part.text or ""), dict | list) else "text"

@@ -13,6 +13,8 @@ from typing import Final
 
 import re2
 
+from .operand import Operand
+
 # `may_be_in` looks for only so much of a long search, which bounds its patterns.
 PIECES_MAX: Final = 4
 PIECE_CHARACTERS_MAX: Final = 64
@@ -28,6 +30,7 @@ _ONE_ESCAPE: Final = re.compile(
 _SHORT_ESCAPES: Final = dict(zip('"\\/\b\f\n\r\t', '"\\/bfnrt', strict=True))
 _INVISIBLE: Final = ("Cc", "Cf", "Co", "Cs", "Zl", "Zp", "Zs")
 _HEX: Final = re.compile(r"[0-9a-f]{1,2}( [0-9a-f]{1,2})*")
+_NUMBER: Final = re.compile(r"(-?[0-9]{1,19})( \([0-9a-f )]*)?")  # as in 7 (00 00 00 07)
 _CASED_END: Final = 0x20000  # no later code point has a case
 
 
@@ -35,11 +38,15 @@ class Search:
     """Text to find in a key, in a value, or in headers that are listed as `a=1, b=2`."""
 
     def __init__(self, text: str) -> None:
+        self.operand = Operand(text)
         wanted = _respaced(text.casefold()).strip(" ")
         self._wanted = wanted.removesuffix("…").rstrip(" ") or wanted  # the table adds it
+        self._is_shortened = wanted != self._wanted
         self._word = max(re.split(f"[ {re.escape(_PUNCTUATION)}]", self._wanted), key=len)
         # Each piece is within one key, value, or header's name or value.
         pieces = [each.strip(" ") for each in re.split("[,=]", self._wanted)]
+        # A binary number is found only by all its digits, which tell `may_be_in` its bytes.
+        self.numbers = {int(found[1]) for found in map(_NUMBER.fullmatch, pieces) if found}
         longest = sorted(pieces, key=len, reverse=True)[:PIECES_MAX]
         options = re2.Options()
         options.encoding = re2.Options.Encoding.LATIN1
@@ -58,6 +65,14 @@ class Search:
         if self._is_plainly_in(_ESCAPES.sub(lambda m: json.loads(f'"{m[0]}"'), text)):
             return True
         return "\\u" in text and self._is_plainly_in(_ONE_ESCAPE.sub(_if_visible, text))
+
+    def is_shortened_from(self, text: str) -> bool:
+        """Return True if this is the beginning of a text with the "…" that the table adds."""
+        if not self._is_shortened:
+            return False
+        spellings = (text, _ONE_ESCAPE.sub(_if_visible, text))
+        folded = (_respaced(each.casefold()).lstrip("\ufeff ") for each in spellings)
+        return any(each.startswith(self._wanted) for each in folded)
 
     def may_be_in(self, payload: bytes) -> bool:
         """Return False only if `is_in` is false for all parts of these bytes, as UTF-8 or hex."""
@@ -95,6 +110,8 @@ def _pattern(piece: str) -> str:
         previous = character
     if _HEX.fullmatch(piece):
         pattern += "|" + "".join(rf"\x{each}" for each in piece.split() if len(each) == 2)
+    if number := _NUMBER.fullmatch(piece):
+        pattern += "|" + "".join(rf"\x{each:02x}" for each in (int(number[1]) % 2**32).to_bytes(4))
     return pattern
 
 

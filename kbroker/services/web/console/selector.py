@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from collections import Counter
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 import trio
@@ -11,7 +12,7 @@ import trio
 from kbroker.client.records.schema_ids import is_framed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
     from kbroker.client.records.reading import ConsumedRecord, FetchedBatch
     from kbroker.harness.control.interfaces import Decoded
@@ -28,8 +29,14 @@ _BATCH_BYTES_INLINE_MAX: Final = 2 << 20
 _BINARY: Final = re.compile(r"[\0-\x08\x0e-\x1f\ufffd]")
 
 
+class Uncompared(NamedTuple):
+    """The result of a condition that could not be checked for a record."""
+
+    reason: str
+
+
 class Part(NamedTuple):
-    """A key or value. With a schema id, it has either `decoded` or `error`."""
+    """A key, value or header. With a schema id, it has either `decoded` or `error`."""
 
     content: bytes | None
     decoded: Decoded | None = None
@@ -46,8 +53,34 @@ class Part(NamedTuple):
         return self.decoded is None and _BINARY.search(self.text or "") is not None
 
     @property
+    def is_avro(self) -> bool:
+        return self.decoded is not None and self.decoded.schema_type == "AVRO"
+
+    @property
+    def number(self) -> int | None:
+        """Read 4 or 8 binary bytes as Java writes an int or a long."""
+        if self.content is None or len(self.content) not in (4, 8) or not self.is_binary:
+            return None
+        return int.from_bytes(self.content, signed=True)
+
+    @property
     def size(self) -> int:
         return max(len(self.content or b""), len(self.decoded.text) if self.decoded else 0)
+
+    def spellings(self, shows_hex: bool, numbers: Container[int] | None = None) -> Iterator[str]:
+        """Yield the stored text, and then each way in which the page shows it.
+
+        With `numbers`, other binary numbers are only in hex.
+        """
+        if self.content is None:
+            return
+        yield self.content.decode(errors="replace")
+        if self.decoded is not None:
+            yield self.decoded.text
+        if shows_hex or self.is_binary:
+            yield self.content.hex(" ")
+            if (number := self.number) is not None and (numbers is None or number in numbers):
+                yield f"{number} ({self.content.hex(' ')})"
 
 
 class Selected(NamedTuple):
@@ -67,9 +100,10 @@ class Selected(NamedTuple):
 class Selector:
     decode: Decode | None
     search: Search | None = None
-    condition: Condition | None = None
+    conditions: Sequence[Condition] = ()
     shows_hex: bool = False  # for text too
     has_undecoded: bool = False  # among the records so far, whether or not they matched
+    _uncompared: dict[tuple[int, int], str] = field(default_factory=dict)  # by partition, offset
 
     async def candidates(self, batch: FetchedBatch) -> list[ConsumedRecord]:
         """Return the records of a batch that `select` may accept. Raises ClientError."""
@@ -88,8 +122,21 @@ class Selector:
         else:
             key, value = Part(record.key), Part(record.value)
         found = Selected(record, key, value)
-        has_filter = self.search is not None or self.condition is not None
-        return found if not has_filter or await found.compute(self._matches) else None
+        if self.search is None and not self.conditions:
+            return found
+        result = await found.compute(self._check)
+        if isinstance(result, Uncompared):
+            self._uncompared[record.partition, record.offset] = result.reason
+        return found if result is True else None
+
+    def count_uncompared(self, rest: Iterable[tuple[int, int, int]]) -> dict[str, int]:
+        """Count the records for each reason, except in `rest`, which the next call reads again."""
+        unread = {partition: range(start, end) for partition, start, end in rest}
+        return Counter(
+            reason
+            for (partition, offset), reason in self._uncompared.items()
+            if offset not in unread.get(partition, ())
+        )
 
     def _candidates(self, batch: FetchedBatch, payload: bytes | None) -> list[ConsumedRecord]:
         if payload is None or self._may_match(payload):
@@ -102,34 +149,38 @@ class Selector:
     def _may_match(self, payload: bytes) -> bool:
         if self.search is not None and not self.search.may_be_in(payload):
             return False
-        return self.condition is None or self.condition.may_hold_in(payload)
+        return all(each.may_hold_in(payload) for each in self.conditions)
 
-    def _matches(self, found: Selected) -> bool:
-        if self.condition and not self.condition.holds(getattr(found, self.condition.part).text):
-            return False
-        return self.search is None or any(map(self.search.is_in, self._texts(found)))
+    def _check(self, found: Selected) -> bool | Uncompared:
+        """Check the filter. A record that fails one part of it needs no other comparison."""
+        outcome: bool | Uncompared = True
+        if self.search is not None and not self._has_text(found, self.search):
+            if found.key.error is None and found.value.error is None:
+                return False
+            outcome = Uncompared("the key or value cannot be decoded, and its bytes lack the text")
+        for condition in self.conditions:
+            result = condition.check(found, shows_hex=self.shows_hex)
+            if result is False:
+                return False
+            if outcome is True:
+                outcome = result
+        return outcome
 
-    def _texts(self, found: Selected) -> Iterator[str]:
-        """Yield the key, the value and the headers as text, and as the page shows them."""
+    def _has_text(self, found: Selected, search: Search) -> bool:
+        """Search the key, the value and the headers as text, and as the page shows them."""
         for part in (found.value, found.key):
-            if part.content is not None:
-                yield part.content.decode(errors="replace")
-                if part.decoded is not None:
-                    yield part.decoded.text
-                if self._is_hex(part):
-                    yield part.content.hex(" ")
-        stored, shown = [], []
+            if any(map(search.is_in, part.spellings(self.shows_hex, search.numbers))):
+                return True
+            if part.is_avro and search.operand.is_number_in_avro(part.text or ""):
+                return True
+        headers = []
         for name, content in found.record.headers:
-            start, content = name.encode(errors="surrogateescape") + b"=", content or b""
-            stored.append(start + content)
-            shown.append(
-                start + (content.hex(" ").encode() if self._is_hex(Part(content)) else content)
-            )
-        for headers in dict.fromkeys(map(b", ".join, (stored, shown))):
-            yield headers.decode(errors="replace")
-
-    def _is_hex(self, part: Part) -> bool:
-        return self.shows_hex or part.is_binary
+            shown_name = name.encode(errors="surrogateescape").decode(errors="replace")
+            texts = list(Part(content or b"").spellings(self.shows_hex, search.numbers))
+            stored, without_number, shown = texts[0], texts[:2][-1], texts[-1]
+            headers.append([f"{shown_name}={each}" for each in (stored, without_number, shown)])
+        listed = dict.fromkeys(map(", ".join, zip(*headers, strict=True)))
+        return any(map(search.is_in, listed or [""]))
 
     async def _decoded(self, content: bytes | None, header: bytes | None) -> Part:
         if self.decode is None or content is None or not is_framed(content, header):

@@ -232,7 +232,7 @@ def test_a_failed_describe_log_dirs_is_only_a_warning_on_the_topics_page(call, k
         ("records", {"where": ["id"]}, "where must be"),
         ("records", {"where": ["", "equals", "1"]}, "Enter the field"),
         ("records", {"where": ["id", "is", "1"]}, "operator"),
-        ("records", {"where": ["id", "equals", '"1']}, "no JSON string"),
+        ("records", {"where": ["id", "equals", "1"] * 11}, "up to 10 conditions"),
         ("topics.create", {"configs": "compact"}, "not NAME=VALUE"),
         ("control.kill", {}, "--control"),
     ],

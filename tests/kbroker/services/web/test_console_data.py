@@ -12,7 +12,7 @@ from kbroker.client.cluster import connect
 from kbroker.client.errors import ClientError
 from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.harness.control.errors import ControlError, InvalidArgument
-from kbroker.services.web.console import lag, scan, security
+from kbroker.services.web.console import held_back, lag, scan, security
 from kbroker.services.web.console.app import Console
 from kbroker.services.web.console.units import plain, readable
 from kbroker.wire.messages.delete_records import (
@@ -59,6 +59,7 @@ def kafka():
 
 @pytest.fixture
 def call(kafka, monkeypatch):
+    monkeypatch.setattr(held_back, "COUNT_S", TIMEOUT_S)
     monkeypatch.setattr(scan, "SCAN_S", TIMEOUT_S)
     monkeypatch.setattr("kbroker.services.web.console.context.OPTIONAL_TIMEOUT_S", TIMEOUT_S)
     return partial(call_of, Console(partial(connect, [(kafka.host, kafka.port)], open_numeric)))
@@ -119,7 +120,7 @@ def test_the_topics_page_warns_if_it_leaves_out_groups(call, monkeypatch):
     assert "Only the first 0 groups" in page["warnings"][0]
 
 
-def test_uncommitted_records_have_the_outcome_of_their_transaction(call, kafka):
+def test_uncommitted_records_have_the_outcome_of_their_transaction(call, kafka, monkeypatch):
     kafka.produce("paid", ["plain"])
     quick, slow = (Clients(kafka).producer(transactional_id=name) for name in ("quick", "slow"))
     for producer in (quick, slow):
@@ -144,6 +145,47 @@ def test_uncommitted_records_have_the_outcome_of_their_transaction(call, kafka):
     tail = call("records.tail", topic="paid", ends=[], uncommitted=True)
     assert [row["transaction"] for row in tail["rows"]] == expected[::-1]
     assert call("records.detail", topic="paid", partition=0, offset=1)["transaction"] == "aborted"
+
+    assert page["held_back"]["records"] == 0
+    for name, more in (("records", {}), ("records.export", {}), ("records.tail", {"ends": []})):
+        assert call(name, topic="paid", **more)["held_back"] == {"records": 4, "is_exact": True}
+    monkeypatch.setattr(held_back, "COUNT_S", 0)
+    assert call("records", topic="paid")["held_back"] == {"records": 6, "is_exact": False}
+
+
+@pytest.mark.parametrize("start", ["oldest", "newest"])
+def test_each_record_that_is_not_compared_is_counted_once_over_all_pages(call, kafka, start):
+    call("topics.create", topic=start, partitions=3)
+    values = ['{"n": 1}', "{}"] * 200
+    kafka.produce(start, [{"value": each, "partition": n % 3} for n, each in enumerate(values)])
+    for name in ("records", "records.export"):
+        rest, count = None, 0
+        while rest != []:
+            page = call(name, topic=start, start=start, where=["n", "equals", "1"], rest=rest)
+            rest, count = page["rest"], count + sum(page["uncompared"].values())
+        assert count == 200
+
+
+def test_a_record_produced_again_with_its_key_stays_in_its_partition(call, kafka):
+    call("topics.create", topic="keyed", partitions=6)
+    producer = Clients(kafka).producer()
+    for key in "abcdef":
+        producer.produce("keyed", "v", key)
+    assert producer.flush(TIMEOUT_S) == 0
+
+    def places():
+        lines = map(json.loads, call("records.export", topic="keyed")["lines"])
+        return [(each["key"], each["partition"], each["offset"]) for each in lines]
+
+    before = places()
+    for key, partition, offset in before:
+        source = {"topic": "keyed", "partition": partition, "offset": offset}
+        again = partial(call, "records.produce", topic="keyed", source=source)
+        again(record=[None, None], keep=["key"])
+        again(record=[key, "edited"])
+    again(record=[key, "moved"], partition=(partition + 1) % 6)
+    expected = [each[:2] for each in before] * 3 + [(key, (partition + 1) % 6)]
+    assert sorted(each[:2] for each in places()) == sorted(expected)
 
 
 @pytest.mark.parametrize(

@@ -1,18 +1,22 @@
 """The console's filters, for one record and for a whole batch."""
 
 import json
+import re
 import sys
 import tracemalloc
+from base64 import b64decode
+from contextlib import suppress
 
 import pytest
-from hypothesis import given
+from hypothesis import assume, given
 from hypothesis import strategies as st
 from trio.testing import assert_checkpoints
 
 from kbroker.client.records.reading import ConsumedRecord, FetchedBatch
 from kbroker.services.web.console.condition import OPERATORS, Condition
+from kbroker.services.web.console.rows import PREVIEW, table_row
 from kbroker.services.web.console.search import Search
-from kbroker.services.web.console.selector import Selector
+from kbroker.services.web.console.selector import Part, Selector
 from kbroker.storage.record.batch import BatchHeader, TimestampType
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
@@ -26,7 +30,9 @@ TEXTS = st.text(LETTERS, max_size=8) | st.text(max_size=3)
 SCALARS = TEXTS | st.sampled_from([None, True, 1, -20, 1.5, 1e30])
 DOCUMENTS = st.dictionaries(TEXTS, SCALARS | st.lists(SCALARS, max_size=2), max_size=2)
 ORDER = """{"id": 12345678901234567891, "total": "12.50", "zip": "007", "note": null, "paid": true,
-"at": "2024-05-31", "a.b": {"c": 1e2}, "key": "k", "items": [{"name": "Thé"}, {"name": "mate"}]}"""
+"at": "2024-05-31", "a.b": {"c": 1e2}, "key": "k",
+"header": {"v": 1}, "sent": "2024-05-31T14:00:00.123456+02:00",
+"items": [{"name": "Thé"}, {"name": "mate"}]}"""
 
 
 async def decode(content, _header):
@@ -43,7 +49,7 @@ async def matches(selector, record):
     """Check a record by itself, and assert that the shortcut for its batch does not lose it."""
     batch = batch_of(record)
     is_match = await selector.select(*batch.split(batch.payload())) is not None
-    assert not is_match or await selector.candidates(batch)
+    assert not (is_match or selector.count_uncompared([])) or await selector.candidates(batch)
     return is_match
 
 
@@ -133,11 +139,11 @@ async def test_no_shortcut_loses_a_match_of_a_field(data, value, part):
     """A field equals its own value, and the shortcut agrees with every other comparison."""
     decoder, record = placed(data.draw, stored(data.draw, {"x": value}), part)
     same = Condition(f"{part}.x", "equals", json.dumps(value))
-    assert await matches(Selector(decoder, condition=same), record)
+    assert await matches(Selector(decoder, conditions=[same]), record)
     operand = json.dumps(part_of(data.draw, str(value).swapcase()))
     for operator in OPERATORS:
         await matches(
-            Selector(decoder, condition=Condition(f"{part}.x", operator, operand)), record
+            Selector(decoder, conditions=[Condition(f"{part}.x", operator, operand)]), record
         )
 
 
@@ -183,25 +189,131 @@ async def test_a_search_does_not_find_what_is_neither_stored_nor_shown(search, v
         ("items[0].name", "contains", "HÉ", "mate"),
         ("value.key", "equals", "k", "user"),
         ("key", "equals", "user", "k"),
+        ("key", "does not equal", "us…", "user"),
+        ("items.name", "equals", r"Th\u00e9", r"Th\u00e8"),
+        ("header.v", "equals", "1", "2"),
+        ("value", "contains", "MATE", "tea"),
+        ("items", "contains", '"name": "mate"', '"name": "tea"'),
+        ("a.b", "equals", '{"c":100}', '{"c":100,"d":1}'),
+        ("a.b", "does not equal", '{"c":1}', '{"c":100}'),
+        ("sent", "equals", "2024-05-31T12:00:00.123456Z", "2024-05-31T14:00:00.123456Z"),
+        ("sent", "equals", "1717156800123", "1717156800124"),
+        ("sent", "equals", "1717156800123456", "1717156800123457"),
+        ("sent", "is less than", "2024-05-31 14:01", "2024-05-31 13:59"),
     ],
 )
 async def test_a_field_is_compared_as_a_number_or_as_text(field, operator, matching, other):
     for operand in (matching, other):
-        selector = Selector(None, condition=Condition(field, operator, operand))
+        selector = Selector(None, conditions=[Condition(field, operator, operand)])
         assert await matches(selector, (b"user", ORDER.encode())) == (operand == matching)
 
 
+async def check(record, *conditions, decoder=None):
+    """Return whether a record matches, or the reason why it was not compared."""
+    selector = Selector(decoder, conditions=[Condition(*each) for each in conditions])
+    is_match = await matches(selector, record)
+    return next(iter(selector.count_uncompared([])), is_match)
+
+
+def cell(field):
+    """Return the text that format.js and the browser make of a field in the table."""
+    if field is None:
+        return "null"
+    content, end = b64decode(field["base64"]), "…" * field["is_truncated"]
+    if "number" in field:
+        return f"{field['number']} ({content.hex(' ')})"
+    if field["format"] == "binary":
+        return content.hex(" ") + end
+    text = field.get("decoded", content.decode("utf-8-sig", errors="ignore"))
+    if text.lstrip().startswith(("{", "[", '"')):
+        with suppress(ValueError):
+            return json.dumps(json.loads(text), ensure_ascii=False)
+    return re.sub("[ \t\n\r\f]+", " ", text).strip(" ") + end
+
+
+@given(st.data(), DOCUMENTS | SCALARS, st.sampled_from(["key", "value", "header:a.b"]))
+async def test_each_value_in_the_table_is_found_by_a_condition_on_it(data, document, name):
+    """A key, value or header equals and contains its cell's text, and so does each field."""
+    as_json = stored(data.draw, document)
+    others = st.none() | st.binary(max_size=9) | TEXTS.map(str.encode)
+    numbers = st.integers(-(2**63), 2**63 - 1).map(lambda n: n.to_bytes(8, signed=True))
+    content = data.draw(
+        st.sampled_from([as_json, data.draw(others | numbers), b"x" + as_json * 99])
+    )
+    decoder, record = None, (content, content, [("a.b", content)])
+    has_fields = content == as_json and name in ("key", "value")
+    if has_fields:
+        decoder, record = placed(data.draw, content, name)
+    batch = batch_of(record)
+    row = table_row(PREVIEW, await Selector(decoder).select(*batch.split(batch.payload())))
+    shown = {name: cell(row[name] if name in row else row["headers"][0][1])}
+    if has_fields and isinstance(document, dict):
+        shown |= {
+            f"{name}.{k}": json.dumps(v, ensure_ascii=False)
+            for k, v in document.items()
+            if k == k.rstrip()
+        }
+    for field, text in shown.items():
+        for operator in ("equals", "contains", "does not equal"):
+            result = await check(record, (field, operator, text), decoder=decoder)
+            assert result is (operator != "does not equal"), (field, operator, text)
+
+
+@given(st.integers(-(2**31), 2**24 - 1), st.sampled_from([4, 8]))
+async def test_a_binary_number_is_found_by_its_digits(number, size):
+    """Text and conditions find a Java int or long, unless its bytes are text."""
+    content = number.to_bytes(size, signed=True)
+    assume(Part(content).is_binary)
+    for text in (str(number), f"{number} ({content.hex(' ')})"):
+        assert await matches(Selector(None, Search(text)), (content, None))
+        assert await matches(Selector(None, Search(f"n={text}")), (None, None, [("n", content)]))
+    conditions = ("key", "equals", str(number)), ("header:n", "is less than", str(number + 1))
+    assert await check((content, None, [("n", b"x"), ("n", content)]), *conditions) is True
+
+
 @pytest.mark.parametrize("operator", OPERATORS)
-def test_a_record_without_the_field_fails_every_comparison(operator):
-    for text in (None, "id", '{"i": 1, "idx": 1}', "[" * 100_000):
-        assert not Condition("id", operator, "1").holds(text)
+async def test_a_record_without_the_field_is_counted_with_the_reason(operator):
+    for value, field, reason in (
+        (None, "id", "the value is not a JSON object or array"),
+        (b"[" * 100_000, "id", "the value is not a JSON object or array"),
+        (b'{"i": 1, "idx": 1}', "id", "there is no field id"),
+        (ID, "id", "the value is binary"),
+        (b"", "header:h", "there is no header named 'h'"),
+    ):
+        assert await check((b"k", value), (field, operator, "tea")) == reason
+        assert await check((b"k", value), (field, operator, "tea"), ("key", "equals", "x")) is False
 
 
-def test_a_field_is_found_after_a_byte_order_mark():
-    assert Condition("id", "equals", "1").holds('\ufeff{"id": 1}')
+@pytest.mark.parametrize(
+    "condition",
+    [
+        ("items.name", "is greater than", "5"),
+        ("note", "is less than", "5"),
+        ("id", "is less than", "9,5"),
+        ("id", "equals", "2024-05-31T12:00:00Z"),
+        ("sent", "equals", "1717156800"),
+        ("a.b", "does not equal", "{c: 100}"),
+    ],
+)
+async def test_values_of_different_types_are_counted_as_not_compared(condition):
+    assert "differ in type or unit" in await check((None, ORDER.encode()), condition)
+
+
+async def test_a_record_that_cannot_be_decoded_is_counted_as_not_compared():
+    for selector in (
+        Selector(decode, Search("tea")),
+        Selector(decode, conditions=[Condition("value", "contains", "tea")]),
+    ):
+        assert not await matches(selector, (None, ID + b"\xff" * 3))  # as long as a long
+        [reason] = selector.count_uncompared([])
+        assert "cannot be decoded" in reason
+
+
+async def test_a_field_is_found_after_a_byte_order_mark():
+    assert await check((None, '\ufeff{"id": 1}'.encode()), ("id", "equals", "1")) is True
 
 
 async def test_a_tombstones_value_equals_null():
-    assert await matches(
-        Selector(None, condition=Condition("value", "equals", "null")), (b"k", None)
-    )
+    assert await check((b"k", None), ("value", "equals", "null")) is True
+    is_no_tombstone = ("value", "does not equal", "null")
+    assert await check((b"k", ID + b"\xff"), is_no_tombstone, decoder=decode) is True

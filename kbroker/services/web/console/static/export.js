@@ -4,6 +4,7 @@ import { call } from "./api.js";
 import { h, show } from "./dom.js";
 import { count, size } from "./format.js";
 import { dialog } from "./forms.js";
+import { Omissions } from "./omissions.js";
 import { problem, progressBar, warnings } from "./widgets.js";
 
 const EXPORT_BYTES_MAX = 268_435_456; // the browser holds the file until it is complete
@@ -11,7 +12,8 @@ const EXPORT_BYTES_MAX = 268_435_456; // the browser holds the file until it is 
 /** Download all records that match. Closing the dialog cancels that. */
 export async function exportRecords(wanted) {
   const [bar, status, notices] = [progressBar(), h("div", { role: "status" }, "Reading…"), h("div")];
-  const form = dialog(`Export from ${wanted.topic}`, [bar.element, status, notices]);
+  const omissions = new Omissions();
+  const form = dialog(`Export from ${wanted.topic}`, [bar.element, status, omissions.element, notices]);
   const close = show(form.querySelector("footer button"), "Cancel");
   let [file, records, rest] = [new Blob(), 0, null];
   try {
@@ -24,13 +26,14 @@ export async function exportRecords(wanted) {
       }
       records += page.lines.length;
       rest = page.rest;
+      omissions.add(page);
       bar.advance(page);
       show(status, `${count(records, "record")} so far`);
       notices.append(...warnings(page).filter((each) => !notices.textContent.includes(each.textContent)));
     } while (rest.length > 0);
     const name = `${wanted.topic}.jsonl`;
     if (records > 0) download(file, name);
-    show(status, records > 0 ? `Exported ${count(records, "record")} to ${name}, ${size(file.size)}.` : "No record matches.");
+    show(status, records > 0 ? `Exported ${count(records, "record")} to ${name}, ${size(file.size)}.` : `${omissions.noMatch}.`);
   } catch (error) {
     show(status, problem(`Nothing was exported. ${error.message}`));
   }

@@ -1,4 +1,4 @@
-// Formats numbers, times and the bytes of records. search.py must find whatever is shown of those.
+// Formats numbers, times and the bytes of records. selector.py must find whatever is shown of those.
 
 import { h } from "./dom.js";
 
@@ -79,6 +79,7 @@ export function content(field, format = "auto", isExpanded = false) {
   const text = new TextDecoder().decode(bytes, { stream: field.is_truncated });
   const isBinary = field.decoded === undefined && /[\0-\x08\x0e-\x1f\ufffd]/.test(text);
   const ellipsis = field.is_truncated && "…";
+  if (format === "auto" && field.number) return [h("span", { class: "literal" }, field.number), ` (${hex(bytes)})`];
   if (format === "hex" || (format === "auto" && isBinary)) return [hex(bytes, isExpanded), ellipsis];
   if (format === "text") return [text, ellipsis];
   const shown = field.decoded ?? text;

@@ -62,7 +62,7 @@ export function filters(...fields) {
     event.preventDefault();
     go(here({ page: null, at: null, ...valuesOf(event.target) }));
   }
-  const onchange = ({ target }) => target.matches("select:not([name=operator]), [type=checkbox]") && target.form.requestSubmit();
+  const onchange = ({ target }) => target.matches("select:not([name^=operator]), [type=checkbox]") && target.form.requestSubmit();
   return h("form", { class: "filters", onsubmit, onchange }, fields, h("button", {}, "Apply"));
 }
 

@@ -6,6 +6,7 @@ import { checkbox, dialog, done, input, lines, numberInput, select, setValues, v
 import { problem } from "./widgets.js";
 
 const WITH_SCHEMA = "JSON with a schema";
+const BY_KEY = "By key, as in Java";
 const PARTS = { key: "Key", value: "Value" };
 const REMEMBERED_MAX = 20; // topics
 const remembered = new Map();
@@ -50,7 +51,10 @@ export async function produceAgain(record, report) {
   const original = valuesOf(form);
   function update() {
     showSchemas(form, registry);
-    show(note, `Copied byte for byte: ${unedited(valuesOf(form)).join(", ") || "nothing"}.`);
+    const values = valuesOf(form);
+    const keepsPartition = values.topic === record.topic && unedited(values).includes("key");
+    form.elements.partition.placeholder = keepsPartition ? `${record.partition}, as before` : BY_KEY;
+    show(note, `Copied byte for byte: ${unedited(values).join(", ") || "nothing"}.`);
   }
   update();
   form.addEventListener("input", update);
@@ -94,7 +98,7 @@ function fields(registry, record = {}) {
     h("div", { class: "slot warnings" }),
     h("div", { class: "encoding" },
       lines("Headers, one per line", "headers", { placeholder: "name=value" }),
-      numberInput("Partition", "partition", { placeholder: "By the key" })),
+      numberInput("Partition", "partition", { placeholder: BY_KEY })),
   ];
 }
 

@@ -3,8 +3,10 @@
 import { call } from "./api.js";
 import { h, show } from "./dom.js";
 import { copy, exportRecords } from "./export.js";
+import { conditions, recordFilter } from "./filter.js";
 import { content, count, number, size, time } from "./format.js";
-import { checkbox, dialog, filters, input, numberInput, position, search, select } from "./forms.js";
+import { checkbox, dialog, filters, numberInput, position, select, valuesOf } from "./forms.js";
+import { Omissions } from "./omissions.js";
 import { produceAgain } from "./produce.js";
 import { href, numeric } from "./route.js";
 import { topicHeading } from "./topics.js";
@@ -15,26 +17,29 @@ const TAIL_MS = 500;
 const PAGE_ROWS = 50; // of one call
 const FORMATS = ["auto", "json", "text", "hex"];
 
+let isExportPending = false; // until the page has applied the filter that was typed
+
 export function recordsPage({ signal, query, about }) {
   const isNewest = (query.start ?? "newest") === "newest";
-  const list = new RecordList({ ...query, live: isNewest && query.live }, signal);
+  const list = new RecordList({ ...query, live: isNewest && query.live }, signal, applyAndExport);
   if (list.isLive) repeat(signal, TAIL_MS, () => list.tail());
   else list.loadMore();
-  return [
-    topicHeading(query.topic),
-    filters(
-      h("div", { class: "line" },
-        search(query.search, "Text in key, value or headers"),
-        input("Field", "field", { value: query.field, placeholder: "customer.id" }),
-        select("Comparison", "operator", about.choices.operator, query.operator),
-        input("Compared with", "operand", { value: query.operand, placeholder: "Text or a number" })),
-      numberInput("Partition", "partition", { value: query.partition, placeholder: "all" }),
-      position("Start", "start", ["newest", "oldest"], query.start, numeric(query.at)),
-      select("Show as", "format", FORMATS, query.format),
-      checkbox("Uncommitted", "uncommitted", query.uncommitted),
-      isNewest && checkbox("Live tail", "live", query.live)),
-    list.element,
-  ];
+  const form = filters(
+    recordFilter(query, about.choices.operator),
+    numberInput("Partition", "partition", { value: query.partition, placeholder: "all" }),
+    position("Start", "start", ["newest", "oldest"], query.start, numeric(query.at)),
+    select("Show as", "format", FORMATS, query.format),
+    checkbox("Uncommitted", "uncommitted", query.uncommitted),
+    isNewest && checkbox("Live tail", "live", query.live));
+  const applied = JSON.stringify(valuesOf(form));
+  function applyAndExport() {
+    if (JSON.stringify(valuesOf(form)) === applied) return list.export();
+    isExportPending = form.checkValidity();
+    form.requestSubmit();
+  }
+  if (isExportPending) list.export();
+  isExportPending = false;
+  return [topicHeading(query.topic), form, list.element];
 }
 
 class RecordList {
@@ -49,12 +54,14 @@ class RecordList {
   loading = null; // the AbortController of the pages being read
   unread = null; // offsets
   dropped = 0; // rows
-  undecoded = h("div");
+  deleted = 0; // offsets before the start of the log
+  omissions = new Omissions();
+  none = h("div");
 
-  constructor(query, signal) {
-    const { topic, search, start, field = "", operator = "equals", operand = "" } = query;
-    const where = field || operand ? [field, operator, operand] : null;
-    this.isSearch = Boolean(search || where);
+  constructor(query, signal, onExport) {
+    const { topic, search, start } = query;
+    const where = conditions(query);
+    this.isSearch = Boolean(search) || where.length > 0;
     this.isLive = Boolean(query.live);
     this.signal = signal;
     const filter = { search, where, shows_hex: query.format === "hex", uncommitted: Boolean(query.uncommitted) };
@@ -63,13 +70,15 @@ class RecordList {
     this.columns = columns(query);
     this.table = table(this.columns, []);
     this.body = this.table.querySelector("tbody");
-    this.none = this.isSearch || query.at
-      ? empty("No record matches", "Change the filter or the start.")
-      : empty("There are no records yet", "Tick Uncommitted to include open and aborted transactions.");
+    this.table.classList.add("records");
     this.table.hidden = this.none.hidden = true;
-    const save = button("Export", () => exportRecords({ ...this.wanted, ...this.seek }));
+    const save = button("Export", onExport);
     const results = h("p", { class: "pager results" }, this.status, this.bar.element, this.cancel, save);
-    this.element = h("div", {}, this.notices, this.undecoded, results, this.table, this.none, h("p", {}, this.more));
+    this.element = h("div", {}, this.notices, this.omissions.element, results, this.table, this.none, h("p", {}, this.more));
+  }
+
+  export() {
+    exportRecords({ ...this.wanted, ...this.seek });
   }
 
   /** Return the result of a call, or null after showing its error. */
@@ -116,9 +125,8 @@ class RecordList {
     this.unread = page.unread;
     this.ends ??= page.ends;
     this.bar.advance(page);
-    if (this.isSearch && page.has_undecoded) {
-      show(this.undecoded, problem("Some records cannot be decoded, so only their bytes were searched.", "warning"));
-    }
+    this.deleted = page.deleted;
+    this.omissions.add(page);
     this.body.append(...page.rows.map((each) => tableRow(this.columns, each)));
     for (; this.body.rows.length > ROWS_MAX; this.dropped++) this.body.firstChild.remove();
     this.showCount([
@@ -132,6 +140,7 @@ class RecordList {
     const found = this.ends && (await this.call("records.tail", { ends: this.ends }));
     if (found === null) return;
     this.ends = found.ends;
+    this.omissions.add(found);
     this.skipped += found.skipped;
     this.body.prepend(...found.rows.map((each) => tableRow(this.columns, each)));
     while (this.body.rows.length > ROWS_MAX) this.body.lastChild.remove();
@@ -146,6 +155,20 @@ class RecordList {
     this.table.hidden = shown === 0;
     this.none.hidden = shown > 0 || this.rest?.length > 0;
     show(this.status, count(shown, "record"), remark);
+    if (!this.none.hidden) show(this.none, this.explainEmpty());
+  }
+
+  explainEmpty() {
+    const written = this.ends.reduce((sum, [, end]) => sum + end, 0);
+    const isHeldBack = this.omissions.heldBack.records > 0;
+    const deletion = this.deleted > 0 && `Retention or a request has deleted ${count(this.deleted, "record")}. `;
+    if (this.ends.length === 0) return empty("No partition can be read");
+    if (written === this.deleted && !isHeldBack) {
+      return deletion ? empty("All records were deleted", deletion) : empty("There are no records yet");
+    }
+    if (this.isSearch || this.seek.at !== null) return empty(this.omissions.noMatch, deletion, "Change the filter or the start.");
+    if (this.wanted.uncommitted) return empty("No records are left", deletion, "The remaining offsets are transaction markers, or were compacted.");
+    return empty("No committed records can be read", deletion, "Tick Uncommitted to include open and aborted transactions.");
   }
 }
 
