@@ -28,7 +28,7 @@ _NOT_AS_STORED: Final = re.compile(r"^[-0-9a-f ()…]*$|\\", re.IGNORECASE)
 
 
 class Condition:
-    """A condition on a field such as `items[0].name`, `key.id`, `header:trace` or all `value`."""
+    """A condition on a field such as `items.name`, `key.id`, `header:trace` or all `value`."""
 
     def __init__(self, field: str, operator: str, operand: str) -> None:
         """Parse what the user has entered. Raises InvalidArgument."""
