@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-import lz4.frame
 import pytest
 import zstandard
 
@@ -22,6 +21,7 @@ from kbroker.compat.behaviour.topic_requests import (
     records_of,
     whole_batches,
 )
+from kbroker.compat.kit.lz4_streams import lz4_stream
 from kbroker.storage.record.batch import NO_TIMESTAMP, verify_crc
 from kbroker.storage.record.builder import append_record, encode_batch
 from kbroker.storage.record.compression import Codec
@@ -71,7 +71,6 @@ class Style:
         return bytes(encoded)
 
 
-lz4_frame = partial(lz4.frame.compress, block_linked=False, store_size=False)
 TIMESTAMP_STYLES = {
     # Sarama has long left it unset. Kafka computes it from the records.
     "no-max-timestamp": Style(has_max_timestamp=False),
@@ -87,9 +86,9 @@ STYLES = {
     # These are the defaults of compression libraries for Go and Python.
     "lz4-large-blocks-and-checksum": Style(
         codec=Codec.LZ4,
-        compress=partial(lz4_frame, block_size=lz4.frame.BLOCKSIZE_MAX4MB, content_checksum=True),
+        compress=partial(lz4_stream, block_size=0x70, content_checksum=True),
     ),
-    "lz4-content-size": Style(codec=Codec.LZ4, compress=partial(lz4_frame, store_size=True)),
+    "lz4-content-size": Style(codec=Codec.LZ4, compress=partial(lz4_stream, store_size=True)),
     "zstd-checksum": Style(
         codec=Codec.ZSTD, compress=zstandard.ZstdCompressor(write_checksum=True).compress
     ),

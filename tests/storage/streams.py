@@ -11,10 +11,10 @@ import struct
 import zlib
 from typing import TYPE_CHECKING, NamedTuple
 
-import cramjam
 import snappy
 import zstandard
 
+from kbroker.compat.kit.lz4_streams import lz4_stream
 from kbroker.storage.record.compression import Codec
 from kbroker.storage.record.lz4_frame import xxh32
 
@@ -51,28 +51,6 @@ def checked_gzip_member(content: bytes, *, wrong: int = 0) -> bytes:
     head = b"\x1f\x8b\x08\x02" + bytes(6)
     checksum = struct.pack("<H", zlib.crc32(head) & 0xFFFF ^ wrong)
     return head + checksum + gzip_member(content)[10:]
-
-
-def lz4_stream(
-    content: bytes,
-    *,
-    block_size: int = 0x40,
-    block_linked: bool = False,
-    block_checksum: bool = False,
-    store_size: bool = False,
-    content_checksum: bool = False,
-) -> bytes:
-    """Build an LZ4 frame without the package lz4, which not every Python has."""
-    flags = 0x40 | (not block_linked) << 5 | block_checksum << 4
-    described = bytes([flags | store_size << 3 | content_checksum << 2, block_size])
-    described += struct.pack("<Q", len(content)) if store_size else b""
-    frame = b"\x04\x22\x4d\x18" + described + bytes([xxh32(described) >> 8 & 0xFF])
-    block_bytes = 256 << 2 * (block_size >> 4)
-    for at in range(0, len(content), block_bytes):
-        block = bytes(cramjam.lz4.compress_block(content[at : at + block_bytes], store_size=False))
-        frame += struct.pack("<I", len(block)) + block
-        frame += struct.pack("<I", xxh32(block)) if block_checksum else b""
-    return frame + bytes(4) + (struct.pack("<I", xxh32(content)) if content_checksum else b"")
 
 
 def lz4_with_header(flags: int, block_size: int, blocks: bytes | None = None) -> bytes:

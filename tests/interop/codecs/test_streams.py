@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat import apache
+from kbroker.compat.kit.lz4_streams import lz4_stream
 from kbroker.compat.line_process import LineProcess
 from kbroker.storage.errors import CompressionError
 from kbroker.storage.record.compression import Codec, decompress
@@ -22,7 +23,6 @@ from tests.storage.streams import (
     Case,
     cases,
     gzip_member,
-    lz4_stream,
     snappy_chunk,
     zstd_skippable,
     zstd_stream,
@@ -43,7 +43,7 @@ OTHERS: list[tuple[Codec, Callable[[bytes], bytes]]] = [
     (Codec.LZ4, lambda content: lz4_stream(content, content_checksum=True)),
     (Codec.LZ4, lambda content: lz4_stream(content, block_checksum=True)),
     (Codec.LZ4, lambda content: lz4_stream(content, store_size=True)),
-    (Codec.LZ4, lambda content: lz4_stream(content, block_size=7)),
+    (Codec.LZ4, lambda content: lz4_stream(content, block_size=0x70)),
     (Codec.ZSTD, lambda content: zstd_stream(content, checksum=True)),
     (Codec.ZSTD, lambda content: zstd_stream(content, names_size=False)),
     (Codec.ZSTD, zstd_skippable),

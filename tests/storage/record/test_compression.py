@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kbroker.compat.kit.lz4_streams import lz4_stream
 from kbroker.storage.errors import CompressionError, UnsupportedCompression
 from kbroker.storage.record.compression import (
     GZIP_LEVEL_DEFAULT,
@@ -23,7 +24,7 @@ from kbroker.storage.record.compression import (
 )
 from kbroker.storage.record.lz4_library import library
 from tests.kit.tables import for_each_row
-from tests.storage.streams import Case, cases, flipped, lz4_stream, lz4_with_header
+from tests.storage.streams import Case, cases, flipped, lz4_with_header
 
 COMPRESSED = [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD]
 TEXT = b"".join(b"line %d of a text that compresses\n" % number for number in range(5000))
