@@ -88,7 +88,8 @@ class Entry:
     errors: list[str]
     faults: list[int]
     outcome: Literal["pending", "done", "disconnected", "no_response"] = "pending"
-    ended_s: float = 0.0
+    ended_s: float = 0.0  # not noted for a successful Produce, whose arrival is what counts
+    was_carried_out: bool = False  # without an error, before a fault discarded the response
     failed_parts: tuple[FailedPart, ...] = ()
     results: tuple[PartitionResult, ...] = ()
     embedded: bytes = b""  # the subscription of a JoinGroup, or the assignment of a SyncGroup
@@ -251,10 +252,10 @@ def _keep_produce(
             return None
         if not topic.name:
             names[topic.topic_id] = topic_name(topic.topic_id)
-        sizes = [
-            (each.index, None if each.records is None else len(each.records))
-            for each in topic.partition_data
-        ]
+        sizes = []
+        for each in topic.partition_data:  # in Python 3.11, a comprehension costs a call
+            records = each.records
+            sizes.append((each.index, None if records is None else len(records)))
         topics.append((topic.name, topic.topic_id, sizes))
     size_bytes = items * UNCONVERTED_ITEM_BYTES + len(request.transactional_id or "")
     return (request.transactional_id, request.acks, request.timeout_ms, topics), size_bytes

@@ -51,7 +51,7 @@ def test_the_console_creates_writes_reads_and_deletes_a_topic(page, visit):
     shows(page, "7b 22 69 64")
 
     submit(page, "Empty topic", "Empty")
-    shows(page, "has deleted 1 record.")
+    shows(page, "has deleted the records at 1 offset.")
     click(page, "Delete topic")
     page.keyboard.press("Enter")  # Cancel has the focus
     submit(page, "Delete topic", "Delete")

@@ -5,19 +5,22 @@ import socket
 import time
 import zipfile
 from contextlib import closing, suppress
+from datetime import timedelta
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 import pytest
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from kbroker.common.inputs import UserError
 from kbroker.compat.kit import waiting
 from kbroker.compat.kit.waiting import TIMEOUT_S
+from kbroker.harness.control import journal
 from kbroker.harness.control.kept import archive, story
 from kbroker.harness.control.kept.steps import Step
 from kbroker.harness.control.kept.timeline import fold
-from kbroker.testing import broker
+from kbroker.testing import ControlError, broker
+from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.kbroker.harness.control.clients import ask
 
@@ -51,9 +54,17 @@ def test_the_timeline_has_what_the_clients_and_the_test_did_in_order(fail, proto
             assert producer.flush(TIMEOUT_S) == 0
         del producer
         keys = {"group.id": "g", "group.protocol": protocol, "auto.offset.reset": "earliest"}
+        keys["enable.auto.commit"] = False
         with closing(Consumer(kafka.client_settings() | keys)) as consumer:
             consumer.subscribe(["t"])
             assert len(consumer.consume(2, TIMEOUT_S)) == 2
+            kafka.faults.add(api="OffsetCommit", error="OFFSET_METADATA_TOO_LARGE", count=1)
+            with pytest.raises(KafkaException):
+                consumer.commit(offsets=[TopicPartition("t", 0, 77)], asynchronous=False)
+            consumer.commit(offsets=[TopicPartition("t", 0, 2)], asynchronous=False)
+        kafka.produce("t", [b"unread", b"too"])
+        with pytest.raises(ControlError):
+            kafka.configs.set({"ssl.key.password": "hunter2"}, topic="t")
         kafka.kill()
         text, rows = fail(kafka)
     assert "Node 1 was killed by the test." in text
@@ -73,8 +84,44 @@ def test_the_timeline_has_what_the_clients_and_the_test_did_in_order(fail, proto
         "kill()",
     ]:
         assert any(each.text.startswith(start) for each in left), (start, [e.text for e in rows])
-    (written,) = (each for each in rows if each.samples)
+    assert not any("offset 77" in each.text for each in rows)
+    written, committed = (each for each in rows if each.samples and each.kind != "read")
+    assert committed.samples == ["2: key null, value unread"]
     assert written[-5:] == (["0: key k, value a", "1: key k, value null"], "t", 0, 0, None)
+
+
+def test_a_write_whose_response_was_lost_is_shown_as_stored(fail):
+    with broker(["t:1"]) as kafka:
+        kafka.faults.add(api="Produce", disconnect="before", count=1)
+        kafka.faults.add(api="Produce", disconnect="after", count=1)
+        kafka.faults.add(api="Produce", error="REQUEST_TIMED_OUT", after=True, count=1)
+        producer = Producer(kafka.client_settings())
+        producer.produce("t", b"a")
+        assert producer.flush(TIMEOUT_S) == 0
+        del producer
+        _, rows = fail(kafka)
+    assert [each.offset for each in rows if each.kind == "write"] == [0, 1, 2]
+    assert ["carried out" in e.text for e in rows if e.kind == "error"] == [False, True, True]
+
+
+def test_fetches_claim_no_markers_no_deleted_records_and_no_dropped_start(fail, monkeypatch):
+    monkeypatch.setattr(journal, "ENTRIES_MAX", 2)
+    with broker(["t:1:segment.ms=1000"], settings=SMALL, in_process=True) as kafka:
+        kafka.produce("t", [b"a"])
+        kafka.clock.advance(timedelta(days=4))
+        kafka.produce("t", [{"transaction": "commit", "records": [b"b"]}])
+        waiting.until(lambda: len(kafka.records("t")) == 2)
+        for offset, size in ((0, 1), (0, 1), (1, 1000)):
+            wanted = FetchPartition(fetch_offset=offset, partition_max_bytes=size)
+            ask(kafka, FetchRequest(topics=[FetchTopic(topic="t", partitions=[wanted])]), 12)
+        kafka.clock.advance(timedelta(days=4))
+        _, rows = fail(kafka)
+    assert [each.text for each in rows if "fetch" in each.text] == [
+        "was fetching with read_uncommitted: t-0 at 0",
+        "fetched from t-0 (the records are no longer in the log)",
+        "was fetching with read_uncommitted: t-0 at 1",
+        "fetched from t-0: offsets 1 to 2, where the log has 1 record",
+    ]
 
 
 @pytest.mark.slow

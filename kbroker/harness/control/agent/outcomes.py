@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +15,8 @@ from kbroker.wire.errors import ErrorCode, RequestError
 from .responses import note_response
 
 if TYPE_CHECKING:
+    from collections.abc import Awaitable
+
     from kbroker.harness.control.journal import Entry
     from kbroker.harness.control.targets import TopicName
 
@@ -26,6 +29,19 @@ def note_failure(entry: Entry, error: BaseException) -> None:
         code = error.code if isinstance(error, RequestError) else ErrorCode.UNKNOWN_SERVER_ERROR
         entry.outcome = "done"
         entry.errors.append(code.name)
+
+
+async def discard(response: Awaitable[Any], entry: Entry, topic_name: TopicName) -> None:
+    """Wait for a response that a fault keeps from the client, and note what the request did."""
+    served = replace(entry, errors=[])
+    try:
+        note_response(served, await response, topic_name)
+    except RequestError as error:
+        entry.errors.append(error.code.name)
+        return
+    entry.was_carried_out = not served.errors
+    if entry.api == "Produce":  # the other results are what a client has received
+        entry.results = served.results
 
 
 class Pause:

@@ -66,7 +66,7 @@ class Refusals:
     def __init__(self, request: Message, ctx: RequestContext, topic_name: TopicName) -> None:
         self._request = request
         self._ctx = ctx
-        self._topic_name = topic_name
+        self.topic_name = topic_name
         self._errors: dict[Target, ErrorCode] = {}
         self._is_by_topic = False
         self._redirected: dict[Target, PartitionData] = {}
@@ -102,12 +102,14 @@ class Refusals:
                     records=b"",
                 )
 
-    async def carry_out(self, targets: list[Target], proceed: Handle) -> None:
-        """Run the handler on only these partitions or groups, and discard the response.
+    async def carry_out(self, targets: list[Target], proceed: Handle) -> Message | None:
+        """Run the handler on only these partitions or groups, and return its response.
 
         Raises what the handler raises.
         """
-        await completed(proceed(select(self._request, set(targets), self._topic_name), self._ctx))
+        request = select(self._request, set(targets), self.topic_name)
+        response: Message | None = await completed(proceed(request, self._ctx))
+        return response
 
     async def respond(self, api: Api, proceed: Handle) -> Message | None:
         """Serve the request, and return its response with the injected errors.
@@ -116,7 +118,7 @@ class Refusals:
         """
         response = await self._serve_and_refuse(api, proceed)
         for topic in response.responses if isinstance(response, FetchResponse) else ():
-            name = topic_of(topic, self._topic_name)
+            name = topic_of(topic, self.topic_name)
             for each in topic.partitions:
                 if Target(None, name, each.partition_index) in self.damaged:
                     damage(each)
@@ -153,10 +155,10 @@ class Refusals:
 
     def _all_targets(self) -> list[Target]:
         request, services = self._request, self._ctx.services
-        named = targets_of(request, self._topic_name)
+        named = targets_of(request, self.topic_name)
         if isinstance(request, FetchRequest) and request.session_epoch > 0:
             forgotten = {
-                Target(None, topic_of(topic, self._topic_name), index)
+                Target(None, topic_of(topic, self.topic_name), index)
                 for topic in request.forgotten_topics_data
                 for index in topic.partitions
             }
@@ -167,7 +169,7 @@ class Refusals:
             sessions = services.shares.service.delivery.sessions
             session = sessions.find(request.group_id or "", request.member_id or "")
             for topic_id, index in session.partitions if session else ():
-                named.append(Target(request.group_id, self._topic_name(topic_id), index))
+                named.append(Target(request.group_id, self.topic_name(topic_id), index))
             return [each for each in dict.fromkeys(named) if each.topic] or named
         if isinstance(request, MetadataRequest):
             topics = services.image.topics
@@ -199,11 +201,11 @@ class Refusals:
     async def _split(self, api: Api, proceed: Handle) -> Message:
         responses: list[Message | None] = []
         if self.served:
-            rest = select(self._request, set(self.served), self._topic_name)
+            rest = select(self._request, set(self.served), self.topic_name)
             responses.append(await completed(proceed(rest, self._ctx)))
         for code in dict.fromkeys(self._errors.values()):
             targets = {each for each, its in self._errors.items() if its is code}
-            part = select(self._request, targets, self._topic_name)
+            part = select(self._request, targets, self.topic_name)
             if isinstance(part, OffsetDeleteRequest) and self._is_by_topic:
                 responses.append(_refuse_deletions(part, code))
             else:
@@ -229,13 +231,13 @@ class Refusals:
                     records=b"",
                 )
         for answered in response.responses:
-            name = topic_of(answered, self._topic_name)
+            name = topic_of(answered, self.topic_name)
             answered.partitions = [
                 each
                 for each in answered.partitions
                 if Target(None, name, each.partition_index) not in replaced
             ]
-        by_name = {topic_of(each, self._topic_name): each for each in response.responses}
+        by_name = {topic_of(each, self.topic_name): each for each in response.responses}
         for target, answer in replaced.items():
             if (name := target.topic or "") not in by_name:
                 known = self._ctx.services.image.topics.get(name)
@@ -262,7 +264,7 @@ class Refusals:
         groups += [(each.group_id, each.topics) for each in response.groups]
         for group, topics in groups:
             for topic in topics:
-                name = topic_of(topic, self._topic_name)
+                name = topic_of(topic, self.topic_name)
                 for each in topic.partitions:
                     if code := self._errors.get(Target(group, name, each.partition_index)):
                         each.error_code, each.committed_offset = code, -1

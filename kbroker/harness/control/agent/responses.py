@@ -26,15 +26,16 @@ def note_response(entry: Entry, response: Any, topic_name: TopicName) -> None:
     """Complete an entry. Produce and Fetch have their own loops, which are several times faster."""
     entry.outcome = "done"
     has_errors = False
-    results: list[PartitionResult] = []
     if type(response) is ProduceResponse:
         for written in response.responses:
             name = written.name or topic_name(written.topic_id)
             for write in written.partition_responses:
                 if write.error_code:
                     has_errors = True
-                else:
-                    results.append((name, write.index, write.base_offset, 0, 0))
+                elif len(entry.results) < ITEMS_MAX:
+                    entry.results += ((name, write.index, write.base_offset, 0, 0),)
+        if not has_errors:
+            return
     elif type(response) is FetchResponse:
         has_errors = response.error_code != 0
         for fetched in response.responses:
@@ -43,17 +44,15 @@ def note_response(entry: Entry, response: Any, topic_name: TopicName) -> None:
                 size = 0 if each.records is None else len(each.records)
                 if each.error_code:
                     has_errors = True
-                elif size or stable < end:
+                elif (size or stable < end) and len(entry.results) < ITEMS_MAX:
                     name = fetched.topic or topic_name(fetched.topic_id)
-                    results.append((name, each.partition_index, stable, end, size))
+                    entry.results += ((name, each.partition_index, stable, end, size),)
     elif response is not None:
         has_errors = True
-        results += islice(_results(entry.api, response, topic_name), ITEMS_MAX)
+        entry.results = tuple(islice(_results(entry.api, response, topic_name), ITEMS_MAX))
         if entry.api == "SyncGroup":
             entry.embedded = bytes(response.assignment[:EMBEDDED_BYTES_MAX])
     entry.ended_s = time.time()
-    if results:
-        entry.results = tuple(results if len(results) <= ITEMS_MAX else results[:ITEMS_MAX])
     if has_errors:
         note_errors(response, entry.errors)
         if entry.errors:

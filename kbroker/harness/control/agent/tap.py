@@ -22,14 +22,14 @@ from kbroker.common.security.principal import CONTROL
 from kbroker.harness.control.acknowledgements import SHARE_APIS
 from kbroker.harness.control.journal import Journal, new_entry
 from kbroker.harness.control.link import LinkClosed
-from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.produce import ProduceRequest
 from kbroker.wire.messages.share_fetch import ShareFetchRequest
 
 from .interludes import evict_sender, move_away, until_stopping
 from .members import Members
-from .outcomes import DelayedOutcome, Pause, note_failure
+from .outcomes import DelayedOutcome, Pause, discard, note_failure
 from .readers import Readers
 from .refusals import Refusals
 from .responses import note_response
@@ -290,8 +290,7 @@ class Tap:
         if effect.error is not None:
             targets = wanted.among(refusals.served)
             if effect.after:
-                with _noting_refusal(entry):
-                    await refusals.carry_out(targets, proceed)
+                await discard(refusals.carry_out(targets, proceed), entry, refusals.topic_name)
             is_by_topic = wanted.topic is not None or wanted.partition is not None
             refusals.add(targets, ErrorCode[effect.error], is_by_topic=is_by_topic)
             if ErrorCode[effect.error].retriable:  # then a live member may connect anew
@@ -300,8 +299,7 @@ class Tap:
             entry.outcome = "no_response"
             await self._wait_gone(ctx)
         if effect.disconnect == "after":
-            with _noting_refusal(entry):
-                await refusals.respond(api, proceed)
+            await discard(refusals.respond(api, proceed), entry, refusals.topic_name)
         if effect.no_response or effect.disconnect:
             self._disconnect(ctx)
 
@@ -335,12 +333,3 @@ def _copy_records(request: Message) -> None:
             for each in topic.partition_data:
                 if isinstance(each.records, memoryview):
                     each.records = memoryview(bytearray(each.records))
-
-
-@contextmanager
-def _noting_refusal(entry: Entry) -> Iterator[None]:
-    """Suppress a RequestError in the block, and add its code to the request's journal `entry`."""
-    try:
-        yield
-    except RequestError as error:
-        entry.errors.append(error.code.name)

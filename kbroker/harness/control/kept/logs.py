@@ -38,6 +38,8 @@ class Logs:
         The end offset is `offset` if the log no longer has that.
         """
         reached, count = offset, 0
+        if offset < int(min(self._segments[partition], default="0").removesuffix(LOG)):
+            return reached, count  # the size would be that of later batches
         for first, header, _ in self._between(partition, offset, end):
             size_bytes -= header.size_bytes
             if size_bytes < 0 and reached > offset:

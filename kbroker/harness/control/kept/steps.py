@@ -28,6 +28,12 @@ _ROUTINE: Final = {
     *("Heartbeat", "AddPartitionsToTxn", "AddOffsetsToTxn", "InitProducerId"),
     *("GetTelemetrySubscriptions", "PushTelemetry"),
 }
+_WITHOUT_RESPONSE: Final = {
+    "pending": "had no response yet",
+    "no_response": "got no response",
+    "disconnected": "lost its connection",
+}
+_UNCERTAIN: Final = ("disconnected", "REQUEST_TIMED_OUT", "NOT_ENOUGH_REPLICAS_AFTER_APPEND")
 _POSITIONS: Final = {BEGINNING: "the earliest offset", END: "the latest offset"}
 
 
@@ -53,8 +59,9 @@ class Step:
 class Requests:
     """Turns entries, in the order of their arrival, into steps."""
 
-    def __init__(self, logs: Logs, deleted_s: dict[str, float]) -> None:
-        """Take the logs, and the time at which each deleted topic was last deleted."""
+    def __init__(self, logs: Logs, deleted_s: dict[str, float], *, is_complete: bool) -> None:
+        """Take the logs, when each deleted topic was last deleted, and if no entry is missing."""
+        self._first_fetch = "began to fetch" if is_complete else "was fetching"
         self._logs = logs
         self._deleted_s = deleted_s
         self._connections: dict[str | None, dict[tuple[int, str], int]] = defaultdict(dict)
@@ -76,13 +83,14 @@ class Requests:
     def _effects(self, entry: Entry) -> Iterable[Step]:
         if entry.api == "Fetch":
             return self._fetches(entry, entry.body)
-        if entry.outcome != "done" or (entry.errors and not entry.failed_parts):
+        is_refused = entry.outcome != "done" or (entry.errors and not entry.failed_parts)
+        if is_refused and not entry.results:
             return ()
         match entry.api:
             case "Produce":
                 return self._writes(entry, entry.body)
             case "OffsetCommit" | "TxnOffsetCommit":
-                return _commits(entry, entry.body)
+                return self._commits(entry, entry.body)
             case "ListOffsets" | "OffsetFetch":
                 return _lookups(entry, entry.body)
             case "ShareFetch" | "ShareAcknowledge":
@@ -99,7 +107,7 @@ class Requests:
             step = Step("write", text, topic, index, first_s=entry.time_s)
             if self._measure(step, entry, offset, offset + 1, 0):
                 if (topic, index, offset) in self._written:
-                    step.text = f"retried a write to {topic}-{index}, which was stored only once"
+                    step.text += " at the offsets of an earlier write, as an idempotent retry does"
                 self._written.add((topic, index, offset))
             yield step
 
@@ -111,7 +119,7 @@ class Requests:
             self._positions[entry.connection_id, name, index] = part["fetch_offset"]
         if begun:
             level = "read_committed" if is_committed else "read_uncommitted"
-            text = f"began to fetch with {level}: {', '.join(sorted(each for _, each in begun))}"
+            text = f"{self._first_fetch} with {level}: {', '.join(sorted(e for _, e in begun))}"
             yield Step("read", text, begun[0][0], first_s=entry.time_s)
         for topic, index, stable, end, size in entry.results:
             step = Step("read", f"fetched from {topic}-{index}", topic, index)
@@ -124,9 +132,20 @@ class Requests:
                 text = f"cannot read {topic}-{index} from offset {stable} on: a transaction is open"
                 yield Step("read", text, topic, index)
 
+    def _commits(self, entry: Entry, body: Fields) -> Iterator[Step]:
+        for topic, index, part in _served(entry, body):
+            text = f"committed {topic}-{index} for group {body['group_id']}{_transaction(body)}"
+            step = Step("commit", text, group=body["group_id"], commits=[part["committed_offset"]])
+            if not self._was_deleted_after(entry, topic):
+                step.topic, step.partition = topic, index
+            yield step
+
+    def _was_deleted_after(self, entry: Entry, topic: str | None) -> bool:
+        return self._deleted_s.get(topic or "", 0) >= (entry.ended_s or entry.time_s)
+
     def _measure(self, step: Step, entry: Entry, offset: int, end: int, size_bytes: int) -> bool:
         """Give a step the offsets and the number of its records. Return False if they are gone."""
-        if entry.ended_s > self._deleted_s.get(step.topic or "", 0):
+        if not self._was_deleted_after(entry, step.topic):
             partition = f"{step.topic}-{step.partition}"
             end, count = self._logs.extent(partition, offset, end, size_bytes)
             if end > offset >= 0:
@@ -145,7 +164,11 @@ def _errors(entry: Entry) -> Iterator[Step]:
     for error, names in blamed(entry).items():
         what = " ".join([entry.api, *(names or entry.named("transactional_id"))])
         message = next((f": {m}" for e, _, _, m in entry.failed_parts if m and e == error), "")
-        result = "had no response yet" if is_waiting else f"failed with {error}{message}"
+        result = _WITHOUT_RESPONSE.get(error, f"failed with {error}{message}")
+        if entry.was_carried_out:
+            result = f"was carried out, but then {result}"
+        elif entry.api == "Produce" and error in _UNCERTAIN and not entry.faults:
+            result += "; its records may be stored"
         is_missing = error in ("UNKNOWN_TOPIC_OR_PARTITION", "INVALID_TOPIC_EXCEPTION")
         topic = next((each for each in names if each in topics and not is_missing), None)
         yield Step("error", f"{what} on node {entry.node} {result}", topic, group=group)
@@ -169,12 +192,6 @@ def _served(entry: Entry, body: Fields) -> Iterator[tuple[str | None, int, Field
 
 def _transaction(body: Fields) -> str:
     return f" in a transaction of {name}" if (name := body.get("transactional_id")) else ""
-
-
-def _commits(entry: Entry, body: Fields) -> Iterator[Step]:
-    for topic, index, part in _served(entry, body):
-        text = f"committed {topic}-{index} for group {body['group_id']}{_transaction(body)}"
-        yield Step("commit", text, group=body["group_id"], commits=[part["committed_offset"]])
 
 
 def _lookups(entry: Entry, body: Fields) -> Iterator[Step]:

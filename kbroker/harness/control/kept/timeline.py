@@ -19,7 +19,7 @@ from kbroker.harness.control.targets import Filter
 
 from .logs import Logs
 from .steps import Requests, Step
-from .story import ROWS_MAX, SAMPLES_MAX, Row, Story, checked_story, shortened
+from .story import NUMBER_MAX, ROWS_MAX, SAMPLES_MAX, Row, Story, checked_story, shortened
 
 if TYPE_CHECKING:
     from kbroker.common.inputs import TopicArgument
@@ -83,7 +83,8 @@ class Timeline:
                 deleted += (
                     (entry.time_s, each) for each in entry.named("topic") if each not in spared
                 )
-        requests = Requests(logs, {topic: time_s for time_s, topic in sorted(deleted)})
+        deleted_s = {topic: time_s for time_s, topic in sorted(deleted)}
+        requests = Requests(logs, deleted_s, is_complete=not self._warnings)
         steps = [step for entry in self._entries for step in requests.steps(entry)]
         steps = sorted([*steps, *map(_step_of, events)], key=lambda each: each.first_s)
         started: dict[str, TopicArgument] = {}
@@ -159,12 +160,19 @@ def _extend(row: Step, step: Step) -> bool:
 
 
 def _samples(steps: list[Step], logs: Logs) -> list[list[Record]]:
-    """Return the first records of each row, unless an earlier row has these offsets."""
+    """Return the first records of each row, unless an earlier row has these offsets.
+
+    A group's last commit gets the next record, which is often the one that its consumer failed on.
+    """
+    last_commits = {(e.group, e.topic, e.partition): e for e in steps if e.commits}
     samples, spans = [], dict[str, list[range]]()
     for step in steps:
         records: list[Record] = []
-        if step.span and step.records:
-            earlier = spans.setdefault(partition := f"{step.topic}-{step.partition}", [])
+        partition = f"{step.topic}-{step.partition}"
+        if step.topic and last_commits.get((step.group, step.topic, step.partition)) is step:
+            records += islice(logs.records(partition, step.commits[-1], NUMBER_MAX), 1)
+        elif step.span and step.records:
+            earlier = spans.setdefault(partition, [])
             found = islice(logs.records(partition, step.span.start, step.span.stop), SAMPLES_MAX)
             records = [e for e in found if not any(e.offset in span for span in earlier)]
             earlier.append(step.span)
@@ -203,19 +211,8 @@ def _row(step: Step, zero_s: float, samples: list[str]) -> Row:
     if len(commits) > COMMITS_MAX:
         commits[COMMITS_MAX // 2 : -COMMITS_MAX // 2] = ["..."]
     if commits:
-        text += f": offset {', '.join(commits)}"
+        text += f": offset {', '.join(commits)}{'. The next record is:' if samples else ''}"
     first_ms, last_ms = (round((each - zero_s) * 1000) for each in (step.first_s, step.last_s))
     offset = span.start if span and step.topic else None
-    return Row(
-        first_ms,
-        last_ms,
-        step.kind,
-        step.who,
-        text,
-        step.times,
-        samples,
-        step.topic,
-        step.partition,
-        offset,
-        step.group,
-    )
+    links = step.topic, step.partition, offset, step.group
+    return Row(first_ms, last_ms, step.kind, step.who, text, step.times, samples, *links)

@@ -138,8 +138,9 @@ def test_uncommitted_records_have_the_outcome_of_their_transaction(call, kafka, 
     write(quick, quick.commit_transaction)
     write(quick, quick.abort_transaction)
     write(quick)
+    kafka.produce("paid", [{"batch": ["a", "b"]}])
 
-    expected = [None, "aborted", "committed", "open", "committed", "aborted", "open"]
+    expected = [None, "aborted", "committed", "open", "committed", "aborted", "open", None, None]
     page = call("records", topic="paid", start="oldest", uncommitted=True)
     assert [row["transaction"] for row in page["rows"]] == expected
     tail = call("records.tail", topic="paid", ends=[], uncommitted=True)
@@ -148,9 +149,9 @@ def test_uncommitted_records_have_the_outcome_of_their_transaction(call, kafka, 
 
     assert page["held_back"]["records"] == 0
     for name, more in (("records", {}), ("records.export", {}), ("records.tail", {"ends": []})):
-        assert call(name, topic="paid", **more)["held_back"] == {"records": 4, "is_exact": True}
+        assert call(name, topic="paid", **more)["held_back"] == {"records": 6, "is_exact": True}
     monkeypatch.setattr(held_back, "COUNT_S", 0)
-    assert call("records", topic="paid")["held_back"] == {"records": 6, "is_exact": False}
+    assert call("records", topic="paid")["held_back"] == {"records": 8, "is_exact": False}
 
 
 @pytest.mark.parametrize("start", ["oldest", "newest"])

@@ -161,7 +161,7 @@ class RecordList {
   explainEmpty() {
     const written = this.ends.reduce((sum, [, end]) => sum + end, 0);
     const isHeldBack = this.omissions.heldBack.records > 0;
-    const deletion = this.deleted > 0 && `Retention or a request has deleted ${count(this.deleted, "record")}. `;
+    const deletion = this.deleted > 0 && `Retention or a request has deleted the records at ${count(this.deleted, "offset")}. `;
     if (this.ends.length === 0) return empty("No partition can be read");
     if (written === this.deleted && !isHeldBack) {
       return deletion ? empty("All records were deleted", deletion) : empty("There are no records yet");

@@ -3,14 +3,14 @@
 import { call } from "./api.js";
 import { h, show } from "./dom.js";
 import { number, time } from "./format.js";
-import { badge, commas, heading, link, problem, section, table, warnings } from "./widgets.js";
+import { badge, heading, link, problem, section, table, warnings } from "./widgets.js";
 
 const TONES = { error: "bad", test: "warning", broker: "warning", write: "good", read: "string" };
 const seconds = (ms) => (ms / 1000).toFixed(3);
 
 function links({ topic, partition, offset, group }) {
   const records = { topic, partition, start: offset !== null && "offset", at: offset, uncommitted: true };
-  return commas([topic && link("records", records, "records"), group && link("group", { group }, "group")].filter(Boolean));
+  return [topic && link("records", records, "records"), group && link("group", { group }, "group")].map((each) => h("div", {}, each));
 }
 
 const COLUMNS = [
