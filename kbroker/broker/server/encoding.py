@@ -62,20 +62,20 @@ class ResponseEncoder:
         self,
         ctx: RequestContext,
         handling: Awaitable[Message | None],
-        on_large: Callable[[Any, list[Any]], None] | None = None,
+        keep: Callable[[Any, list[Any]], None] | None = None,
     ) -> ResponseFrame:
-        """Await a response and return its frame. `on_large` gets a large one and its chunks."""
+        """Await a response and return its frame. `keep` gets the response and its chunks."""
         try:
             response = await handling
             is_large = ctx.has_large_response
-            if response is None or not (is_large or ctx.is_wide):
+            if response is None or not (is_large or ctx.is_wide or keep):
                 return self.encode(ctx, response)
             # A wide Produce or Fetch must not queue behind large responses.
             turns = ctx.turns if is_large else Turns()
             steps = codec.encode_in_steps(response, ctx.api_version)
             chunks: list[Any] = await turns.run(steps)
-            if is_large and on_large is not None:
-                on_large(response, chunks)
+            if keep is not None:
+                keep(response, chunks)
             frame = (self.frame if is_large else self._frame_with_records)(ctx, chunks)
             last_references = [response]
             del response

@@ -52,7 +52,7 @@ class CachingRoute:
             return self._route.encoder.frame(ctx, cached)
         route = copy(self._route)
         route.encode = partial(self._encode_and_keep, key)
-        route.encode_later = partial(self._encode_later_and_keep, key)
+        route.encode_later = partial(self._encode_later_and_keep, key, ctx.services.image.offset)
         return route.dispatch(frame, body_position, ctx)
 
     def _encode_and_keep(self, key: Key, ctx: RequestContext, response: Any) -> ResponseFrame:
@@ -61,16 +61,17 @@ class CachingRoute:
         return self._route.encoder.frame(ctx, chunks)
 
     async def _encode_later_and_keep(
-        self, key: Key, ctx: RequestContext, handling: Coroutine[Any, Any, Any]
+        self, key: Key, offset: int, ctx: RequestContext, handling: Coroutine[Any, Any, Any]
     ) -> ResponseFrame:
-        """Finish a large response, or use one that was cached while it waited.
+        """Finish the response to a request that arrived at the metadata offset `offset`.
 
-        After a change, all clients ask at once, and only the first must pay for the response. The
-        handler reads the topics only after its first pause.
+        After a change, all clients ask at once, and only the first must pay for a large response.
+        The others use the cache: the handler reads the topics only after its first pause.
         """
         encoder = self._route.encoder
-        if not ctx.has_large_response:  # it waits for something else, such as a topic's creation
-            return await encoder.encode_later(ctx, handling)
+        if not ctx.has_large_response:  # it is filtered in turns, or waits for a topic's creation
+            keep = partial(self._cache.put, key, offset=offset)
+            return await encoder.encode_later(ctx, handling, keep)
         try:
             await self.large_responses.next_turn(ctx.turns)
             cached = self._cache.get(key)

@@ -146,7 +146,7 @@ async def test_metadata_that_many_clients_request_at_once_is_built_once(
     assert len(built) == 1
 
 
-async def test_a_small_response_that_is_filtered_in_turns_is_not_cached_stale(monkeypatch):
+async def test_a_small_response_that_is_filtered_in_turns_is_cached_unless_stale(monkeypatch):
     monkeypatch.setattr(driver, "TURN_S", 0)
     cluster = three_brokers()
     for number in range(LARGE_ENTRIES - 100):
@@ -156,3 +156,6 @@ async def test_a_small_response_that_is_filtered_in_turns_is_not_cached_stale(mo
     cluster.add_topic("new", 1, replicas=(1,))
     await response_to(filtering)
     assert "new" in {topic.name for topic in (await response_to(broker.ask(""))).topics}
+    again = broker.ask("")
+    assert len((await response_to(again)).topics) == len(cluster.image.topics)
+    assert isinstance(again, bytes)
