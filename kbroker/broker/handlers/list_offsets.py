@@ -56,7 +56,7 @@ def handle(
     if ctx.api_version == 0:
         from kbroker.broker.requests.list_offsets_v0 import list_segment_offsets
 
-        return Turns().run_eagerly(list_segment_offsets(request, ctx))
+        return Turns(ORDINARY_LOGS).run_eagerly(list_segment_offsets(request, ctx))
     return Turns().run_eagerly(_respond(request, ctx))
 
 

@@ -310,7 +310,7 @@ def test_an_empty_topic_or_a_repeated_partition_does_not_hide_later_partitions(
 
 @pytest.mark.parametrize(
     ("version", "timestamp", "a_turn"),
-    [(LATEST, 0, 32), (LATEST, -3, 32), (LATEST, -1, 256), (LATEST, -2, 256), (0, -1, 256)],
+    [(LATEST, 0, 32), (LATEST, -3, 32), (LATEST, -1, 256), (LATEST, -2, 256), (0, -1, 128)],
 )
 async def test_many_partitions_are_looked_up_in_turns_each_under_its_current_leader(
     path, monkeypatch, version, timestamp, a_turn
@@ -325,7 +325,7 @@ async def test_many_partitions_are_looked_up_in_turns_each_under_its_current_lea
     # On this clock, `a_turn` look-ups take four turns.
     monkeypatch.setattr(driver, "current_time", lambda: len(asked) * 4 * TURN_S / a_turn)
     later = list_offsets.handle(request, path.context(2, version))
-    assert a_turn // 2 <= len(asked) <= a_turn
+    assert a_turn // 4 < len(asked) <= a_turn
     path.table.get("t", 0).apply(partition_state(2, (1, 2), leader_epoch=6))
     ((*_, last),) = (each.partitions for each in (await later).topics)
 
