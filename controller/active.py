@@ -38,7 +38,7 @@ from .state.result import Result
 from .state.sessions import BrokerSessions
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Sequence
+    from collections.abc import Callable, Sequence
     from random import Random
 
     from kbroker.turns.steps import Steps
@@ -64,15 +64,6 @@ FENCED_A_TURN_MAX: Final = 100
 # Retry delay after a write fails on a full disk. Unless it is the only voter, the leader has
 # resigned by then.
 WRITE_RETRY_MS: Final = 1_000
-
-
-class _DecisionTurns(Turns):
-    def __init__(self, pause: Callable[[], Awaitable[None]]) -> None:
-        super().__init__()
-        self._pause = pause
-
-    async def _wait(self) -> None:
-        await self._pause()
 
 
 class ActiveController:
@@ -216,7 +207,7 @@ class ActiveController:
     async def _in_turns(self, steps: Steps[T]) -> T:
         """Return the result of the steps. Raises RequestError if leadership is lost in a pause."""
         try:
-            return await _DecisionTurns(self._pause_decision).run(steps)
+            return await Turns(between=self._pause_decision).run(steps)
         finally:
             self._is_decision_paused = False
             if self._has_put_off_writes:

@@ -10,7 +10,7 @@ from trio import current_time
 from .steps import ORDINARY_ENTRIES
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
+    from collections.abc import Awaitable, Callable, Coroutine
 
     from .steps import Steps
 
@@ -25,11 +25,17 @@ class Turns:
 
     The clock is not read for the first `ordinary` entries, so work of that size never pauses,
     however busy the machine is. Pass 0 if a single step can take a good part of a turn.
+    `between` is awaited between two turns, and must let other tasks run.
     """
 
-    __slots__ = ("_ends_s", "_entries", "_ordinary")
+    __slots__ = ("_between", "_ends_s", "_entries", "_ordinary")
 
-    def __init__(self, ordinary: int = ORDINARY_ENTRIES) -> None:
+    def __init__(
+        self,
+        ordinary: int = ORDINARY_ENTRIES,
+        between: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint,
+    ) -> None:
+        self._between = between
         self._ordinary = ordinary
         self._entries = 0
         self._ends_s = None if ordinary else current_time() + TURN_S
@@ -65,8 +71,7 @@ class Turns:
         return False
 
     async def _wait(self) -> None:
-        """Wait between two turns. A subclass may wait for more, or check what has changed."""
-        await trio.lowlevel.checkpoint()
+        await self._between()
 
     def _advance(self, steps: Steps[T]) -> tuple[T] | None:
         """Run steps until the turn is over. Return their result in a tuple if they have ended."""

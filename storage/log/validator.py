@@ -46,7 +46,7 @@ from kbroker.storage.record.crc import crc32c
 from kbroker.storage.record.recompression import recompress, step_bytes
 from kbroker.storage.record.record import RECORD_BYTES_MAX, up_to_oversized
 from kbroker.storage.record.scanning import MALFORMED, check, invalid_record, scanner
-from kbroker.turns.steps import at_once
+from kbroker.turns.steps import ENTRIES_A_STEP, at_once
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -55,9 +55,8 @@ if TYPE_CHECKING:
     from kbroker.storage.record.scanner import Checked, Rejected, Rules
     from kbroker.turns.steps import Steps
 
-# A batch is of ordinary size if it decompresses to fewer bytes, in fewer pieces.
+# A batch is of ordinary size if it decompresses to fewer bytes, in under ENTRIES_A_STEP pieces.
 ORDINARY_BYTES = 1 << 20
-ORDINARY_PIECES = 64
 
 LOG_APPEND_TIME = "LogAppendTime"
 PRODUCER = "producer"
@@ -288,7 +287,7 @@ def _start_of_payload(
     for piece in found:
         start.append(piece)
         size += len(piece)
-        if size >= ORDINARY_BYTES or len(start) == ORDINARY_PIECES:
+        if size >= ORDINARY_BYTES or len(start) == ENTRIES_A_STEP:
             return b"".join(start), found
     if codec and (record_bytes_max := config.max_decompressed_message_bytes) < RECORD_BYTES_MAX:
         _, count = up_to_oversized(start, header.record_count, record_bytes_max)

@@ -9,7 +9,7 @@ and their responses are joined.
 from __future__ import annotations
 
 from contextlib import ExitStack
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.broker.partitions.partition import ACKS_NONE
 from kbroker.broker.requests.memory import kept
@@ -18,8 +18,9 @@ from kbroker.broker.requests.results import abandon, completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.storage.errors import StorageError
 from kbroker.storage.log.up_conversion import to_format_2
+from kbroker.storage.log.validator import ORDINARY_BYTES
 from kbroker.turns.driver import Turns
-from kbroker.turns.steps import at_once
+from kbroker.turns.steps import ENTRIES_A_STEP, at_once
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.produce import (
     PartitionProduceData,
@@ -38,10 +39,6 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.produce import TopicProduceResponse
 
     from .produce import ProduceResult
-
-# A part ends with the entry that reaches one of these.
-PART_ENTRIES: Final = 64
-PART_BYTES: Final = 1 << 20
 
 refuse = produce.refuse
 
@@ -119,7 +116,7 @@ def _next_part(request: ProduceRequest, entries: _Entries, ctx: RequestContext) 
             topics.append(TopicProduceData(name=name))
         topics[-1].partition_data.append(PartitionProduceData(index=index, records=records))
         size += len(records or b"")
-        if count == PART_ENTRIES or size >= PART_BYTES:
+        if count == ENTRIES_A_STEP or size >= ORDINARY_BYTES:
             return _Part(part, is_full=True)
     return _Part(part, is_full=False)
 

@@ -4,8 +4,8 @@
 2. The fast path checks each batch (`requests/produce_checks.py`), validates it and appends it, with
    no task and no pause. An error fails only that partition (`requests/produce_errors.py`).
 3. The slow path takes over at the first batch that is large, needs a new segment, or comes after
-   ORDINARY_BYTES of others. It validates, rolls if due, and appends, and lets other tasks run in
-   between. Batches keep their order, because a connection takes no other request meanwhile.
+   ORDINARY_BYTES of others in its connection's turn. It validates, rolls if due, and appends, with
+   pauses. Batches keep their order, because a connection takes no other request meanwhile.
 4. The response waits until `acks` is satisfied (`requests/delayed_produce.py`). With acks=0 there
    is none, and an error closes the connection.
 
@@ -22,7 +22,6 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.broker.partitions.partition import ACKS_NONE
-from kbroker.broker.partitions.rolls import QueuedTurns
 from kbroker.broker.requests.delayed_produce import DelayedProduce
 from kbroker.broker.requests.leaders import current_leader
 from kbroker.broker.requests.memory import kept
@@ -48,6 +47,7 @@ from kbroker.broker.requests.transactional import (
 )
 from kbroker.storage.errors import InvalidRecord, RecordTooLarge, RollDue
 from kbroker.storage.log.validator import ORDINARY_BYTES, validate_in_steps
+from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.produce import (
     PartitionProduceResponse,
@@ -108,7 +108,7 @@ class _Waiting(NamedTuple):
     partition: Partition
     records: memoryview
     result: PartitionProduceResponse
-    validation: Validation | None  # if the fast path has begun it
+    validation: Validation | None  # if the fast path has begun it; it has its own copy
 
 
 class _Produce:
@@ -197,7 +197,8 @@ class _Produce:
         """Validate each waiting batch, roll if that is due, and append it."""
         waiting, self._waiting = self._waiting, []
         rolls = self._ctx.services.partitions.rolls
-        turns = QueuedTurns(rolls)
+        # Its turns wait among the rolls, so that many requests together make no long stall.
+        turns = Turns(ordinary=0, between=rolls.next_turn)
         unsaved = [each.partition for each in waiting]
         rolled: list[Partition] = []
         try:
@@ -220,8 +221,8 @@ class _Produce:
             for partition in rolled:
                 partition.request_flush(partition)
 
-    async def _validate(self, waiting: _Waiting, turns: QueuedTurns) -> ValidatedBatch:
-        """Validate a batch in as many turns as it needs."""
+    async def _validate(self, waiting: _Waiting, turns: Turns) -> ValidatedBatch:
+        """Validate a batch in turns. One that must wait for a slot begins again afterwards."""
 
         def begin() -> Validation:
             config = waiting.partition.log.config  # as of the first step

@@ -14,7 +14,6 @@ import trio
 
 from kbroker.common.containment import contained
 from kbroker.storage.errors import DiskError, OutOfDescriptors, RollDue
-from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .flusher import FLUSH_THREADS_MAX
@@ -89,17 +88,6 @@ class Rolls:
                 async with self._threads:
                     with contained(f"saving the leader epochs of {partition}"):
                         await _save(partition)
-
-
-class QueuedTurns(Turns):
-    """The turns of a Produce. They wait among the rolls, so many requests make no long stall."""
-
-    def __init__(self, rolls: Rolls) -> None:
-        super().__init__(0)
-        self._rolls = rolls
-
-    async def _wait(self) -> None:
-        await self._rolls.next_turn()
 
 
 async def _save(partition: Partition) -> None:

@@ -274,7 +274,7 @@ async def test_with_acks_all_the_response_waits_for_the_follower(path, autojump_
 
 @pytest.fixture
 def parts_of_two(monkeypatch):
-    monkeypatch.setattr(old_produce, "PART_ENTRIES", 2)
+    monkeypatch.setattr(old_produce, "ENTRIES_A_STEP", 2)
 
 
 def handle_entries(path, *entries, acks=1):
@@ -334,7 +334,7 @@ def to_each(partitions):
 
 @pytest.mark.parametrize("part_entries", [1, 2, 3, 5, 6])
 async def test_the_response_is_the_same_however_a_request_is_split(path, monkeypatch, part_entries):
-    monkeypatch.setattr(old_produce, "PART_ENTRIES", part_entries)
+    monkeypatch.setattr(old_produce, "ENTRIES_A_STEP", part_entries)
     partitions = [path.add("t", index) for index in range(3)] + [path.add("u")]
     result = handle_entries(
         path,
@@ -350,7 +350,7 @@ async def test_the_response_is_the_same_however_a_request_is_split(path, monkeyp
     assert [each.log.log_end_offset for each in partitions] == [0, 0, 3, 3]
 
 
-@pytest.mark.parametrize(("limit", "value"), [("PART_ENTRIES", 2), ("PART_BYTES", 2 * 86)])
+@pytest.mark.parametrize(("limit", "value"), [("ENTRIES_A_STEP", 2), ("ORDINARY_BYTES", 2 * 86)])
 async def test_each_turn_appends_one_part(path, monkeypatch, limit, value):
     monkeypatch.setattr(old_produce, limit, value)
     partitions = [path.add("t", index) for index in range(5)]
