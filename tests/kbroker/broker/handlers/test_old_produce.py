@@ -99,7 +99,7 @@ async def test_a_large_request_is_converted_in_turns_to_the_codec_of_the_topic(
     assert records == MANY
 
 
-async def test_nothing_is_appended_if_leadership_ends_during_the_conversion(path):
+async def test_nothing_is_appended_if_leadership_ends_during_the_conversion(path, mock_clock):
     partition = path.add("t", replicas=(1, 2))
     result = handle(path, old_set(1, MANY))
     partition.apply(partition_state(2, (1, 2), leader_epoch=6))

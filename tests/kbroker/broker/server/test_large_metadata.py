@@ -23,9 +23,14 @@ from .metadata_broker import CLIENTS, Broker, three_brokers
 PARTITIONS = 2 * LARGE_ENTRIES
 
 
-def large_cluster(topics="bc"):
+@pytest.fixture(autouse=True)
+def turns_of_16_steps(monkeypatch):
+    monkeypatch.setattr(driver, "current_time", count(step=driver.TURN_S / 15.5).__next__)
+
+
+def large_cluster():
     cluster = three_brokers()
-    for name in topics:
+    for name in "bc":
         cluster.add_topic(name, PARTITIONS, replicas=(1, 2, 3))
     return cluster
 
@@ -48,13 +53,11 @@ async def response_during(outcome, change):
     return responses[0], next(turns)
 
 
-def elect(cluster, leader, topics="bc"):
+def elect(cluster, leader):
     """Change the leader of the very first and the very last partition in one batch."""
     cluster.replay(
-        PartitionChangeRecord(partition_id=0, topic_id=topic_id(topics[0]), leader=leader),
-        PartitionChangeRecord(
-            partition_id=PARTITIONS - 1, topic_id=topic_id(topics[-1]), leader=leader
-        ),
+        PartitionChangeRecord(partition_id=0, topic_id=topic_id("b"), leader=leader),
+        PartitionChangeRecord(partition_id=PARTITIONS - 1, topic_id=topic_id("c"), leader=leader),
     )
 
 
@@ -88,10 +91,11 @@ async def test_an_outdated_response_is_not_cached_after_another_request_has_seen
     assert leaders(await response_to(broker.ask(""))) == {(2, 8)}
 
 
-async def test_a_response_is_of_one_moment_although_the_metadata_change_in_every_turn():
-    cluster = large_cluster("bcdefg")  # so that even copying them takes several turns
+async def test_a_response_is_of_one_moment_although_the_metadata_change_in_every_turn(monkeypatch):
+    monkeypatch.setattr(driver, "TURN_S", 0)  # so that even copying them takes several turns
+    cluster = large_cluster()
     response, _ = await response_during(
-        Broker(cluster).ask(""), lambda n: elect(cluster, 1 + n % 3, "bg")
+        Broker(cluster).ask(""), lambda n: elect(cluster, 1 + n % 3)
     )
     assert len(leaders(response)) == 1
 
