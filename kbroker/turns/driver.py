@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-TURN_S: Final = 0.002
+TURN_S: Final = 0.001
 ORDINARY_LOGS: Final = 16  # in place of ORDINARY_ENTRIES, if each entry creates or reads files
 
 

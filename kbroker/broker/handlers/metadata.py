@@ -277,13 +277,13 @@ class _Answer:
             key, topic, indexes, partitions = copied.pop()
             if topic is None:
                 self.add_missing(key)
+                yield
             else:
                 try:
                     answer = self._known(topic, (yield from self._partitions(indexes, partitions)))
                 except Exception as error:
                     answer = _refused(error, topic.name, topic.topic_id)
                 self._topics.append(answer)
-            yield
         return self.response()
 
     def _copy(self, wanted: Wanted, *, by_id: bool) -> Steps[list[Copied]]:
@@ -293,11 +293,11 @@ class _Answer:
         for key in topics if wanted is None else wanted:
             topic = topics.get(key)
             partitions = {} if topic is None else topic.partitions
-            found: list[PartitionCopy] = []
             left = iter(partitions.values())
-            while part := copies(islice(left, LARGE_ENTRIES)):
-                found += part
+            found = copies(islice(left, LARGE_ENTRIES))
+            while len(found) < len(partitions):
                 yield
+                found += copies(islice(left, LARGE_ENTRIES))
             copied.append((key, topic, list(partitions), found))
             yield
         return copied

@@ -30,7 +30,7 @@ class ResponseTurns(Turns):
         return self._entries > LARGE_ENTRIES
 
     def is_over(self) -> bool:
-        return (not self._is_admitted and self.is_large) or super().is_over()
+        return (not self._is_admitted and self.is_large) or Turns.is_over(self)
 
     async def _wait(self) -> None:
         if self.is_large and self._queue is not None:

@@ -8,12 +8,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.turns.driver import TURN_S
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     # Sends a connection's held response, and then serves the requests that it has buffered.
     Send = Callable[[], None]
 
+# How long connections are served in a row. Requests get twice the time of other long work.
+SERVING_S = 2 * TURN_S
 # How many connections may hold their responses back, within a turn.
 HELD_MAX = 16
 

@@ -20,9 +20,8 @@ import trio
 from kbroker.broker.requests.delayed import DelayedCoroutine
 from kbroker.common.alarm import Alarm
 from kbroker.common.containment import contained
-from kbroker.turns.driver import TURN_S
 
-from .held_responses import HELD_MAX, send_all
+from .held_responses import HELD_MAX, SERVING_S, send_all
 from .workers import Worker, Workers
 
 if TYPE_CHECKING:
@@ -115,7 +114,7 @@ class Purgatory:
         due = self._due
         held: list[Send] = []
         now_s = self._now_s()
-        turn_end_s = now_s + TURN_S
+        turn_end_s = now_s + SERVING_S
         while due and now_s <= turn_end_s:
             for _ in range(min(len(due), HELD_MAX)):
                 if (send := self._try_complete(due.popleft(), now_s)) is not None:

@@ -17,9 +17,8 @@ from typing import TYPE_CHECKING, Protocol
 import trio
 
 from kbroker.system.sockets import open_poller
-from kbroker.turns.driver import TURN_S
 
-from .held_responses import HELD_MAX, send_all
+from .held_responses import HELD_MAX, SERVING_S, send_all
 
 if TYPE_CHECKING:
     from kbroker.common.network.transport import Transport
@@ -108,10 +107,10 @@ class Readiness:
             await trio.lowlevel.checkpoint()
 
     def _read_for_a_turn(self, events: deque[Event]) -> None:
-        """Take events from the queue and call their readers, for up to TURN_S."""
+        """Take events from the queue and call their readers, for up to SERVING_S."""
         held: list[Send] = []
         now_s = self._now_s()
-        turn_end_s = now_s + TURN_S
+        turn_end_s = now_s + SERVING_S
         while events and now_s <= turn_end_s:
             key, _ = events.popleft()
             reader = self._readers.get(key)  # None if it has been removed meanwhile

@@ -201,12 +201,14 @@ class GroupAdministration(Coordinator[GroupShard]):
         """
         ids: dict[int, list[str]] = {}
         failed: dict[str, ErrorCode] = {}
-        for group_id in group_ids:
+
+        def add(group_id: str) -> None:
             try:
                 ids.setdefault(self._finder.partition_for(group_id), []).append(group_id)
             except Exception as error:
                 failed[group_id] = refusal(error, f"the partition of group {group_id!r}").code
-            yield
+
+        yield from converted(group_ids, add)
         order = hash_map_order(ids, partial(topic_partition_hash, CONSUMER_OFFSETS))
         return [(index, ids[index]) for index in order], failed
 

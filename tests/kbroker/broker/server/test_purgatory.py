@@ -5,9 +5,8 @@ import trio
 import trio.testing
 
 from kbroker.broker.requests.delayed import DelayedCoroutine, DelayedOperation
-from kbroker.broker.server.held_responses import HELD_MAX
+from kbroker.broker.server.held_responses import HELD_MAX, SERVING_S
 from kbroker.broker.server.purgatory import STALE_DEADLINES_MAX, Purgatory
-from kbroker.turns.driver import TURN_S
 
 
 class Parked(DelayedOperation):
@@ -95,7 +94,7 @@ async def test_due_responses_are_sent_in_groups_and_so_are_those_that_they_make_
 async def test_responses_that_do_not_fit_in_a_turn_are_sent_in_the_next(purgatory, mock_clock):
     events = []
     for _ in range(3 * HELD_MAX):
-        Parked(purgatory, events, is_due=True, sent=lambda: mock_clock.jump(TURN_S / 10))
+        Parked(purgatory, events, is_due=True, sent=lambda: mock_clock.jump(SERVING_S / 10))
     purgatory.call_then_complete_due(lambda: None)
     assert events.count("s") == HELD_MAX
     await trio.testing.wait_all_tasks_blocked()

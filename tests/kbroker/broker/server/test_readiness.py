@@ -12,12 +12,11 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.broker.server.held_responses import HELD_MAX
+from kbroker.broker.server.held_responses import HELD_MAX, SERVING_S
 from kbroker.broker.server.purgatory import Purgatory
 from kbroker.broker.server.readiness import Readiness
 from kbroker.common.network.transport import SocketNetwork
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.turns.driver import TURN_S
 from tests.kit.signals import needs_posix
 
 if TYPE_CHECKING:
@@ -155,7 +154,7 @@ async def test_slow_readers_yield_to_other_tasks(
     def take_long() -> None:
         events.append("read")
         assert links.purgatory._is_serving
-        mock_clock.jump(2 * TURN_S)
+        mock_clock.jump(2 * SERVING_S)
 
     async def other() -> None:
         while True:
@@ -177,7 +176,7 @@ async def test_slow_readers_yield_to_other_tasks(
 
 
 @pytest.mark.parametrize(
-    ("read_s", "groups"), [(0, [HELD_MAX, 2]), (0.4 * TURN_S, [3] * (HELD_MAX // 3 + 1))]
+    ("read_s", "groups"), [(0, [HELD_MAX, 2]), (0.4 * SERVING_S, [3] * (HELD_MAX // 3 + 1))]
 )
 @needs_posix("epoll or kqueue")
 async def test_responses_to_many_ready_connections_are_sent_in_groups_of_bounded_size(
