@@ -86,7 +86,7 @@ def test_the_timeline_has_what_the_clients_and_the_test_did_in_order(fail, proto
         assert any(each.text.startswith(start) for each in left), (start, [e.text for e in rows])
     assert not any("offset 77" in each.text for each in rows)
     written, committed = (each for each in rows if each.samples and each.kind != "read")
-    assert committed.samples == ["2: key null, value unread"]
+    assert committed.samples == ["the next record is 2: key null, value unread"]
     assert written[-5:] == (["0: key k, value a", "1: key k, value null"], "t", 0, 0, None)
 
 

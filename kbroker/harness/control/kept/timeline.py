@@ -211,7 +211,8 @@ def _row(step: Step, zero_s: float, samples: list[str]) -> Row:
     if len(commits) > COMMITS_MAX:
         commits[COMMITS_MAX // 2 : -COMMITS_MAX // 2] = ["..."]
     if commits:
-        text += f": offset {', '.join(commits)}{'. The next record is:' if samples else ''}"
+        text += f": offset {', '.join(commits)}"
+        samples = [f"the next record is {each}" for each in samples]
     first_ms, last_ms = (round((each - zero_s) * 1000) for each in (step.first_s, step.last_s))
     offset = span.start if span and step.topic else None
     links = step.topic, step.partition, offset, step.group
