@@ -41,7 +41,7 @@ async def test_a_turn_has_as_many_steps_as_fit_into_its_time(steps_by_turn, fitt
     assert set(later) == {fitting}
 
 
-@pytest.mark.parametrize("step_s", [0, 60])
+@pytest.mark.parametrize("step_s", [0, TURN_S / 500, 60])
 @pytest.mark.parametrize("count", [LARGE_ENTRIES, LARGE_ENTRIES + 1])
 async def test_only_its_size_makes_a_response_wait_for_large_ones(steps_by_turn, step_s, count):
     waited = []

@@ -43,7 +43,7 @@ def zeros(size, count=1, codec=Codec.ZSTD, timestamp=NOW_MS):
 def begin(path, *batches, ctx=None):
     """Send a batch to each partition, and then reuse the buffers as a connection does."""
     request = request_for.produce("t", None, acks=1)
-    buffers = [memoryview(bytearray(each)) for each in batches]
+    buffers = [memoryview(bytearray(it).ljust(POOLED_BUFFER_BYTES))[: len(it)] for it in batches]
     request.topic_data[0].partition_data = [PartitionProduceData(*it) for it in enumerate(buffers)]
     result = produce.handle(request, ctx or path.context(0, 12))
     for each in buffers:
@@ -193,9 +193,13 @@ async def test_no_batch_of_a_request_is_decompressed_twice(path, monkeypatch):
     assert len(streams) == 4
 
 
-async def test_a_waiting_request_holds_neither_a_copy_nor_decompressed_records(path, nursery):
+@pytest.mark.parametrize("and_spare", [False, True])
+async def test_a_waiting_request_holds_neither_a_copy_nor_decompressed_records(
+    path, nursery, monkeypatch, and_spare
+):
+    monkeypatch.setattr("kbroker.broker.requests.produce_validations.SPARE_SLOT_S", 0)
     path.add("t", 0, config=LogConfig(max_message_bytes=1 << 30))
-    take_slots(path, and_spare=True)
+    take_slots(path, and_spare=and_spare)
     sent = [memoryview(bytearray(zeros(3_000_000, 1, each))) for each in (Codec.NONE, Codec.GZIP)]
     tracemalloc.start()
     try:
