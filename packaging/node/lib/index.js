@@ -56,7 +56,7 @@ function surroundings(test = "") {
   // Jest's process.env keeps values that are no strings.
   const variables = Object.entries(process.env).filter(([name, value]) => /^[^=]+$/.test(name) && value !== undefined);
   const environment = Object.fromEntries(variables.map(([name, value]) => [name, String(value)]));
-  environment.KBROKER_TEST_NAME = test;
+  if (test) environment.KBROKER_TEST_NAME = test;
   try {
     return { environment, directory: fs.realpathSync(process.cwd()) };
   } catch {
