@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.requests.services import ControllerServices
 from kbroker.controller.channel import Caller
+from kbroker.turns.steps import LARGE_ENTRIES
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.broker.requests.services import NodeContext
-    from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message, Request
 
     ResponseT = TypeVar("ResponseT", bound=Message)
@@ -26,7 +27,9 @@ async def forward(request: Request[ResponseT], ctx: NodeContext) -> ResponseT:
     """
     response = await ctx.services.controller.forward(request, _caller(ctx, ctx.api_version))
     # A small request can have a large response, which is then encoded in turns too.
-    await ctx.turns.run(_measure(response))
+    results = islice(chain(*_struct_lists(response)), LARGE_ENTRIES + 1)  # enough to tell
+    for result in results:
+        await ctx.turns.step(1 + sum(map(len, _struct_lists(result))))
     return response
 
 
@@ -56,13 +59,6 @@ async def forward_or_refuse(
         ):
             raise
         return refuse(request, request.MAX_VERSION, refused.code, refused.message)
-
-
-def _measure(response: Message) -> Steps[None]:
-    """Count the response's results, and the entries of the lists in those."""
-    for results in _struct_lists(response):
-        for result in results:
-            yield 1 + sum(map(len, _struct_lists(result)))
 
 
 # No fault injection: it is a part of encoding the whole response.
