@@ -87,9 +87,10 @@ class Message:
     @property
     def may_continue(self) -> bool:
         """True for a request whose body has yet to begin, and for text that may begin a head."""
-        lacks_body = self.method and self.content_length and not self.rest
-        may_be_head = len(self.raw) < HEAD_BYTES_MAX and _POSSIBLE_START.fullmatch(self.raw)
-        return bool(lacks_body or may_be_head)
+        body = self.rest.partition(b"\n")[2] if self.is_chunked else self.rest  # after a size line
+        lacks_body = self.method and (self.content_length or self.is_chunked) and not body
+        may_be_head = _POSSIBLE_START.fullmatch(self.raw)
+        return len(self.raw) < HEAD_BYTES_MAX and bool(lacks_body or may_be_head)
 
     @property
     def is_conditional(self) -> bool:

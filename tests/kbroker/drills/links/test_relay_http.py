@@ -108,6 +108,21 @@ async def test_the_outage_of_a_record_hits_a_body_that_follows_a_100():
         assert (await read_all(client)).startswith(b"HTTP/1.1 503 ")
 
 
+@pytest.mark.parametrize(
+    "parts",
+    [
+        [b"Content-Length: 2\r\n\r\n", b"17"],
+        [b"Transfer-Encoding: chunked\r\n\r\n", b"2\r\n17\r\n"],
+        [b"Transfer-Encoding: chunked\r\n\r\n2\r\n", b"17\r\n"],
+    ],
+)
+async def test_the_outage_of_a_record_hits_a_body_that_follows_its_head(endless_waits, parts):
+    async with both_ends() as (context, client, _):
+        context.interceptor.begin_fault(Call(DB, ids={17}, method="PUT"), FAULTS["record-down"])
+        await send_apart(client, b"PUT / HTTP/1.1\r\nHost: a\r\n", *parts)
+        assert (await read_all(client)).startswith(b"HTTP/1.1 503 ")
+
+
 async def test_a_fault_changes_the_final_response_and_not_the_100_in_its_chunk():
     async with both_ends() as (context, client, server):
         await context.fail(client, FAULTS["connection-close"], GET)
