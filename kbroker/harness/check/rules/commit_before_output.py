@@ -103,11 +103,12 @@ class CommitBeforeOutput(PipelineRule):
         if any(each is not source for each in self.busy_sources(write)):
             return None
         commit = passed.commit
-        fix = f"{advice(commit.by, 'no_auto_commit')}, and "
         if was_queued and not LIBRARIES[commit.by.library].commits_during_waits:
-            fix += f"{advice(write.by, 'flush')} before you commit"
+            fix = f"{advice(write.by, 'flush')} before you commit"
         else:
-            fix += "commit only after the output is acknowledged"
+            fix = "commit only after the output is acknowledged"
+        # A request does not show whether the application or its library has made the commit.
+        fix += f"; if the consumer commits automatically, {advice(commit.by, 'no_auto_commit')}"
         return self.finding(
             "warning",
             write.by,

@@ -43,7 +43,8 @@ class OffsetsOutsideTransaction(CheckRule):
                     "outside its transactions, where an abort cannot undo it.",
                     f"Client {client_text(outside.by)} commits by itself, although the producer "
                     f'"{inside.transactional_id}" also sends its offsets.',
-                    f"{advice(outside.by, 'no_auto_commit')}, and do not commit with the consumer",
+                    "do not commit with the consumer; if it commits automatically, "
+                    + advice(outside.by, "no_auto_commit"),
                     group=commit.group,
                     offsets=(outside.offset,),
                 )
