@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 from kbroker.drills.catalogue import NAMED
 from kbroker.drills.faults.definitions import FAULTS
 from kbroker.drills.faults.essentials import ESSENTIALS
@@ -77,36 +75,26 @@ def _drills() -> str:
 
 
 def _faults(target: Target) -> str:
-    """Render a table, in which faults that differ only in their status or codec share a row."""
-    names_by_row: dict[str, list[str]] = {}
+    """Describe the loads and the faults of essential scenarios and named drills; list the rest."""
+    choices = [choice for each in ESSENTIALS for choice in each.choices]
+    choices += [each.scenarios for each in NAMED.values()]
+    common = {fault.name for choice in choices for each in choice for fault in each.faults}
+    rows = [f"| {_HEADS[target]} | moments | what happens | sizes |", "|---|---|---|---|"]
+    others: dict[str, list[str]] = {}
     for each in (each for each in FAULTS.values() if each.target is target):
-        text, marks = _described(each)
-        if warned := _warned(each):
-            text += f" Warns of {warned}."
-        elif Exemption.EXITS in each.exemptions:
-            text += " A service that keeps exiting gets only a warning."
-        for callee, exemption in each.call_fault.exemptions_at.items() if each.call_fault else ():
-            if Exemption.STALLS in exemption:
-                text += f" At `{callee}`, a service that stalls gets only a warning."
-        row = f"{_moments(each)} | {text} | {_sizes(each).replace(_USUAL_RANGE, '')}"
-        names_by_row.setdefault(row, []).append(f"`{each.name}`{marks}")
-    rows = (f"| {', '.join(names)} | {row} |" for row, names in names_by_row.items())
-    head = f"| {_HEADS[target]} | moments | what happens | sizes |"
-    return "\n".join([head, "|---|---|---|---|", *rows])
-
-
-def _described(fault: Fault) -> tuple[str, str]:
-    """Return a fault's text without what its name, sizes and marks say, and those marks."""
-    text, marks = fault.manual, " †" * fault.is_absorbed
-    if status := re.match(r"status-(\d+)", fault.name):
-        text = text.replace(f"the status {status[1]}", "that status")
-    text = text.replace(f"compressed with {fault.name}.", "compressed with that codec.")
-    for size in (each for each in fault.sizes if each.name == "lasts"):
-        seconds = size.spelled(size.default).removesuffix("s")
-        text = text.removeprefix(f"For {seconds} s, ")
-    if _OF_WRITES in text:
-        text, marks = text.replace(_OF_WRITES, ""), f"{marks} ‡"
-    return text[0].upper() + text[1:], marks
+        marks, warned = " †" * each.is_absorbed + " ‡" * (_OF_WRITES in each.manual), _warned(each)
+        if each.name in common or target is Target.LOAD:
+            text = each.manual + (f" Warns of {warned}." if warned else "")
+            sizes = _sizes(each).replace(_USUAL_RANGE, "")
+            rows.append(f"| `{each.name}`{marks} | {_moments(each)} | {text} | {sizes} |")
+        else:
+            sizes = "".join(f":{size.name}={size.spelled(size.default)}" for size in each.sizes)
+            names = others.setdefault(f"{_moments(each)} | {warned}", [])
+            names.append(f"`{each.name}{sizes}`{marks}")
+    if others:
+        rows += ["", "| other faults | moments | warns of |", "|---|---|---|"]
+        rows += (f"| {', '.join(names)} | {row} |" for row, names in others.items())
+    return "\n".join(rows)
 
 
 def _warned(fault: Fault) -> str:
@@ -115,6 +103,10 @@ def _warned(fault: Fault) -> str:
     found = ["a stop"] if Exemption.STOPS in fault.exemptions else []
     if harms:
         found.append(f"{' or '.join(harms)} of {_CONCERNED[fault.concerns]}")
+    if not found and Exemption.EXITS in fault.exemptions:
+        found.append("repeated exits")
+    at_calls = fault.call_fault.exemptions_at.items() if fault.call_fault else ()
+    found += (f"a stall at `{callee}`" for callee, each in at_calls if Exemption.STALLS in each)
     return ", and ".join(found)
 
 

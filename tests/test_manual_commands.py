@@ -158,9 +158,9 @@ def test_every_name_after_only_or_skip_and_every_scenario_is_a_drill():
 
 def test_every_part_of_a_scenario_in_the_reference_exists():
     page = {"drill-faults.md": pages()["docs/drill-faults.md"]}
-    tables = found_in(page, r"(?s)\| what happens \| sizes \|\n(.*?)\n\n")
+    tables = found_in(page, r"(?s)\| moments \|[^\n]*\n(.*?)\n\n")
     rows = [row for _, table in tables for row in table.splitlines() if row[0] == "|"]
-    named = {name for row in rows for name in spans(row.split("|")[1])}
+    named = {name.partition(":")[0] for row in rows for name in spans(row.split("|")[1])}
     assert named == set(FAULTS)
 
 
