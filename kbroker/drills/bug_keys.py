@@ -8,7 +8,8 @@ A rule of the checker is itself a mistake. If no mistake is known, the symptoms 
 - A service that only stands still may be waiting for anything. So its symptom names what the
   fault has hit: a `--link` server, its producer, the cluster, a kind of input, or its consumer.
 - A lost or duplicated result says nothing about the code, so its symptom names the kind of fault.
-  But one race can strike after many faults, so all such harm to the same output is one bug.
+  But one race can strike after many faults, so all such harm to one output shares a key.
+  Reports list it together, but do not call it one bug.
 
 Two bugs with one symptom count as one, until the first is fixed. A symptom omits when the fault
 was injected, its parameters and any extra load. It also omits all that depends on how long the

@@ -56,8 +56,8 @@ class DrillFinding(Finding):
     """A problem found by the checker of Kafka requests, or by the drill itself.
 
     The drill's own rules are `command-failed`, `lost`, `wrong`, `repeated` (duplicated),
-    `reordered`, `stuck`, `uncommitted` and `set-aside`. For them, `results` has the first of the
-    `count` affected results, and `cause` is the likely mistake, or empty if the events show none.
+    `reordered`, `stuck`, `uncommitted`, `set-aside` and `no-result`. For them, `results` has the
+    first of the `count` affected results, and `cause` is the likely mistake, if events show one.
 
     `is_of_setup` marks a service that exits before it has done any work, a test suite that fails
     before any client has produced, fetched or committed, a --results that fails in the baseline
@@ -79,9 +79,8 @@ class DrillFinding(Finding):
     service: str = ""  # in a system, the service that is to blame
     # The topics between two services in which its record was duplicated, as it may be.
     repeated_in: list[str] = field(default_factory=list)
-    is_of_setup: bool = (
-        False  # a command or an option has failed the baseline run, and shows no bug
-    )
+    is_of_setup: bool = False  # a command or an option has failed the baseline run; it is no bug
+    sightings: str = ""  # the end of `message` that says why an unconfirmed error is a warning
 
     @property
     def duplicated_in(self) -> list[str]:
@@ -115,6 +114,7 @@ class AcceptedResult(Accepted):
 
     state: Literal["still fails", "no longer fails", "not checked"]
     seen_in: list[str]  # scenarios
+    unlisted: list[str] = field(default_factory=list)  # those of `seen_in` that `scenarios` lacks
     passed_in: list[str]  # those of its own `scenarios` that were tried without its harm
     passes: int = 0  # the rounds of its first scenario without its harm
 
@@ -255,9 +255,7 @@ class DrillResult:
     failures: int = 0  # among the `repeats`, which are reruns on a fresh service
     repeats: int = 0
     confirmed_in: str | None = None  # the scenario that was rerun, with the fewest faults
-    same_as: str | None = (
-        None  # the scenario of another drill, in which the same cause was confirmed
-    )
+    same_as: str | None = None  # the scenario of another drill, in which this harm was confirmed
     is_essential: bool = False  # one of its scenarios is
     # After a failure, the lines to append to the options file, if it can be accepted or kept.
     to_accept: str = ""
@@ -295,7 +293,7 @@ class DrillResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillBug:
-    """One distinct bug of the application, which may have made several drills fail."""
+    """One bug of the application, or like harm without a diagnosis, in one or more drills."""
 
     harm: Harm
     cells: list[str]  # of a service; commas join the scenarios of a history
@@ -321,9 +319,7 @@ class DrillReport:
     command: list[str]  # empty for a system, whose `services` have one each
     is_service: bool
     drills: list[DrillResult]
-    untried: list[str] = field(
-        default_factory=list
-    )  # the scenarios for which the budget had no time
+    untried: list[str] = field(default_factory=list)  # scenarios for which the budget had no time
     promised: list[PromiseName] = field(default_factory=list)  # by the options of a service
     # The rest is only for a service whose baseline run has passed.
     essential: list[EssentialResult] = field(default_factory=list)

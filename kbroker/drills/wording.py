@@ -267,6 +267,17 @@ def confirmation_of(drill: DrillResult) -> str:
     return f"It failed again in {drill.failures} of {repeats} on a fresh service."
 
 
+def may_be_several(bug: DrillBug) -> bool:
+    """Return True if `bug` lists harm in several scenarios that no diagnosis ties together."""
+    has_cause = (e.cause or e.library_bug or e.rule not in OWN_HARMS for e in bug.example.findings)
+    return len(bug.scenarios) > 1 and not next(has_cause, False)
+
+
+def bugs_text(report: DrillReport, count: int) -> str:
+    """Return "2 bugs", or "at least 2 bugs" if the report cannot tell all its bugs apart."""
+    return "at least " * any(map(may_be_several, report.bugs)) + count_text(count, "bug")
+
+
 def bug_title(report: DrillReport, number: int) -> str:
     """Return the heading of a bug, by its number from 1."""
     bug, total = report.bugs[number - 1], len(report.bugs)
@@ -278,9 +289,10 @@ def bug_title(report: DrillReport, number: int) -> str:
         own = f"the {subject} does not work" if report.is_service else "the tests fail"
         seen = bug.example.findings[0].headline.lower().removesuffix(".")
         harm = (seen or own) if is_command else one_line(rules[0])
-    count = f"Bug {number} of {total}" + (f", in {one_line(service)}" if service else "")
+    noun = "Failure" if any(map(may_be_several, report.bugs)) else "Bug"
+    count = f"{noun} {number} of {total}" + (f", in {one_line(service)}" if service else "")
     if bug.example.name != BASELINE:
-        return f"{count}: {harm}"
+        return f"{count}: {harm}" + ", because of one or more bugs" * may_be_several(bug)
     if bug.harm in ("other", "stuck"):
         count += ", or a problem of the set-up"
     return f"{count}: {harm}, without any fault"

@@ -375,8 +375,8 @@ def test_an_outbox_that_drops_a_rejected_row_is_told_to_keep_it_and_not_to_skip_
     (bug,) = report_of("unchecked-outbox").bugs
     fix = bug.example.findings[0].fix
     assert ("outbox" in fix, "commit" in fix) == (True, False)
-    (entry,) = entries_in(bug.to_accept)
-    assert not report_of("unchecked-outbox", accepted=[entry]).has_failed
+    entries = entries_in(bug.to_accept)
+    assert not report_of("unchecked-outbox", accepted=entries).has_failed
 
 
 def test_records_that_were_not_seen_to_reach_a_service_are_one_bug_of_no_service():

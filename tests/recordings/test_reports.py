@@ -35,8 +35,9 @@ def test_notes_on_allowed_duplicates_do_not_follow_a_bug_in_the_terminal():
     assert "allowed-repeat" in details(report_of("example-system-fixed"))
 
 
-def test_a_loss_that_the_checker_sees_too_prints_one_entry():
-    assert details(report_of("latest-after-retention")).count("[[accept]]") == 1
+def test_a_loss_that_the_checker_sees_too_is_one_bug_with_an_entry_for_each_finding():
+    (bug,) = report_of("latest-after-retention").bugs
+    assert bug.to_accept.count("[[accept]]") == 2
 
 
 @pytest.mark.parametrize("form", [brief, details])

@@ -23,9 +23,9 @@ OWN_IDS: Final = (
     *("acks-1", "missing-topic:*", "lost-on-the-way:*", "aborted-records-read"),
     *_OF_TEXTS,
 )
-LIBRARY_IDS: Final = frozenset(each.id for each in KNOWN_BUGS if each.id)
+_LIBRARY_IDS: Final = frozenset(each.id for each in KNOWN_BUGS if each.id)
 # A mistake may have the name of the checker's rule that finds it too.
-_IDS: Final = tuple(dict.fromkeys((*OWN_IDS, *sorted(LIBRARY_IDS), *RULE_NAMES)))
+_IDS: Final = tuple(dict.fromkeys((*OWN_IDS, *sorted(_LIBRARY_IDS), *RULE_NAMES)))
 # By the beginnings of their ids, the mistakes and symptoms whose variable part is known in advance.
 _OF_LINKS: Final = ("call-made-again", "failed-call-")
 _OF_BAD_RECORDS: Final = ("bad-record-",)

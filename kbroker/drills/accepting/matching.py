@@ -4,7 +4,7 @@ An entry covers a finding if its `harm` (the finding's rule), service and topics
 the finding's bug: by an id or, in older files, by a cause or a symptom. Such an entry holds in any
 scenario. An entry that names no bug holds only in its own scenarios, also with further or stronger
 faults. If an entry or its scenario names no service, or no group, producer or topic after `@`, then
-any fits. The key `also` has further ids, and rules of the checker, that the same bug has shown.
+any fits. The key `also`, which reports no longer print, has further ids and rules of the checker.
 """
 
 from __future__ import annotations

@@ -40,7 +40,8 @@ def state_of(number: int, entry: Accepted, verdicts: FinalVerdicts) -> AcceptedR
     `number` is the position of the entry in the options file, from 1.
     """
     rounds = [(scenario, each) for scenario in verdicts for each in verdicts.on_rounds(scenario)]
-    seen = [str(c) for c, each in rounds if any(number in f.accepted_by for f in each.findings)]
+    seen = dict.fromkeys(c for c, e in rounds if any(number in f.accepted_by for f in e.findings))
+    listed = [name for each in entry.scenarios for name in each.split(",")]
     passes = {
         e: min(passes_by_scenario(entry, e, verdicts).values(), default=0) for e in entry.scenarios
     }
@@ -53,7 +54,8 @@ def state_of(number: int, entry: Accepted, verdicts: FinalVerdicts) -> AcceptedR
     return AcceptedResult(
         **asdict(entry),
         state="still fails" if seen else "no longer fails" if is_gone else "not checked",
-        seen_in=list(dict.fromkeys(seen)),
+        seen_in=[*map(str, seen)],
+        unlisted=[str(each) for each in seen if not any(stands_for(e, each) for e in listed)],
         passed_in=passed,
         passes=first,
     )

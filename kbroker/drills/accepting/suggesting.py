@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.drills import wording
 from kbroker.drills.old_words import printed
 
-from .ids import LIBRARY_IDS
 from .matching import entries_covering, entries_for, is_named
 from .near_misses import near_misses
 from .tables import HARMS
@@ -118,28 +117,6 @@ def merged(entries: Iterable[Accepted]) -> list[Accepted]:
         scenarios = first.scenarios if is_named(each) else _union(first.scenarios, each.scenarios)
         found[key] = replace(first, cells=scenarios, where=_union(first.where, each.where))
     return list(found.values())
-
-
-def joined(entries: Iterable[Accepted]) -> list[Accepted]:
-    """Combine one bug's `[[accept]]` entries into one for each kind of failure, such as `lost`.
-
-    The first entry gives the bug id and the scenario, and the others' ids go into its key `also`.
-    One bug can get different ids for different records, and the checker may report it too.
-    """
-    found: list[Accepted] = []
-    for each in sorted(merged(entries), key=lambda each: each.harm not in wording.OWN_HARMS):
-        name = each.id if each.harm in wording.OWN_HARMS else each.harm
-        for at, first in enumerate(found):
-            is_alike = each.harm in (first.harm, name) and each.service == first.service
-            # An entry for a library's bug must not accept a mistake of the service too.
-            is_mixed = name != each.harm and not LIBRARY_IDS.isdisjoint((first.id, name))
-            if name and first.id and is_alike and not is_mixed:
-                where = _union(first.where, each.where)
-                found[at] = replace(first, also=_union(first.also, [name]), where=where)
-                break
-        else:
-            found.append(each)
-    return found
 
 
 def _union(ones: Sequence[str], others: Sequence[str]) -> list[str]:

@@ -116,11 +116,6 @@ def accept_text(entries: Iterable[Accepted]) -> str:
     return "".join(_table_text("accept", each) for each in tables)
 
 
-def tables_in(text: str) -> list[str]:
-    """Split the TOML from `accept_text` into its single `[[accept]]` tables."""
-    return [each for each in re.split(r"(?=\n\[\[)", text) if each]
-
-
 def keep_text(name: str) -> str:
     """Return the `[[keep]]` TOML that makes every run try a scenario, or a sequence of them."""
     return _table_text("keep", {"scenarios": [name]})

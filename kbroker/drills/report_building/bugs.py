@@ -9,7 +9,7 @@ from kbroker.drills.accepting.rechecking import state_of
 from kbroker.drills.accepting.suggesting import (
     confirmed_error,
     entries_to_accept,
-    joined,
+    merged,
     remarks_on,
     unconfirmed_errors,
 )
@@ -84,7 +84,7 @@ def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) ->
         bugs.append(
             replace(
                 bug,
-                to_accept=accept_text(joined([*its_entries, *doubts])),
+                to_accept=accept_text(merged([*its_entries, *doubts])),
                 to_keep="" if first is None or first in always else keep_text(first),
                 example=example,
             )

@@ -133,7 +133,8 @@ def accepted_name(entry: AcceptedResult) -> str:
 def accepted_state_text(entry: AcceptedResult) -> str:
     """Say whether an `[[accept]]` entry still fails, no longer fails, or was not checked."""
     if entry.state == "still fails":
-        return one_line(f"It still fails in {names_text(entry.seen_in)}.")
+        unlisted = f" The entry does not list {names_text(entry.unlisted)}." * bool(entry.unlisted)
+        return one_line(f"It still fails in {names_text(entry.seen_in)}.{unlisted}")
     rounds = count_text(entry.passes, "round")
     if entry.state == "no longer fails":
         passed = f"{names_text(entry.passed_in)}. It passed {rounds}"

@@ -34,7 +34,8 @@ def summary_lines(report: DrillReport, html_path: str = "") -> list[str]:
 
     `html_path` names the HTML report, if one was written. It stays whole, however long it is.
     """
-    head = [*_wrapped(_verdict(report)), *_wrapped(_essentials_text(report))]
+    remark = _unlisted_text(report) or _essentials_text(report)
+    head = [*_wrapped(_verdict(report)), *_wrapped(remark, lines_max=2)]
     head += [f"  {each.name:<{NAME_WIDTH}} {each.text}" for each in promise_lines(report)]
     order = "" if report.order is None else f"To rerun these scenarios: --order {report.order}"
     tail = _wrapped(_next_step(report))
@@ -83,6 +84,12 @@ def _essentials_text(report: DrillReport) -> str:
     return "They include all the essential ones, such as crashes, deployments and outages."
 
 
+def _unlisted_text(report: DrillReport) -> str:
+    """Name the scenarios that an `[[accept]]` entry has covered without listing them, if any."""
+    names = names_text([*dict.fromkeys(name for each in report.accepted for name in each.unlisted)])
+    return names and f"An [[accept]] entry was used for a scenario that it does not list: {names}."
+
+
 def _found_text(report: DrillReport) -> str:
     counts = {
         "accepted bug": sum(each.state == "still fails" for each in report.accepted),
@@ -90,7 +97,7 @@ def _found_text(report: DrillReport) -> str:
     }
     others = [count_text(count, noun) for noun, count in counts.items() if count]
     if report.bugs:
-        return names_text([count_text(len(report.bugs), "bug"), *others])
+        return names_text([wording.bugs_text(report, len(report.bugs)), *others])
     none = "no new bug" if counts["accepted bug"] else "no bug"
     return f"{none}, but {names_text(others)}" if others else none
 
@@ -103,7 +110,9 @@ def _next_step(report: DrillReport) -> str:
     if setup_problem(report) is not None:
         return "Next: fix the problem of the set-up above, and run this again."
     if report.bugs:
-        which = "each bug" if report.bugs[1:] else "the bug"
+        which = (
+            "each bug" if report.bugs[1:] or wording.may_be_several(report.bugs[0]) else "the bug"
+        )
         return f'Next: fix {which} above, and check the fix with its "Rerun it" command.'
     if _has_passed_baseline_alone(report):
         return "Next: to try the faults, run this again without --only and --skip."
@@ -118,6 +127,8 @@ def _next_step(report: DrillReport) -> str:
         return "Next: remove the [[accept]] entry of each bug above that no longer fails."
     if report.interrupted_by:
         return ""
+    if _unlisted_text(report):
+        return "Next: check that each such scenario shows the accepted bug, and no other."
     if report.accepted:
         return "Next: nothing new needs fixing. Fix the accepted bugs above when you can."
     how = f'see "{TITLE}"' if report.is_service else "add tests that close these gaps"

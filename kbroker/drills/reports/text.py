@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
-from kbroker.drills.accepting.tables import tables_in
 from kbroker.drills.bug_grouping import setup_problem
 from kbroker.drills.old_words import BASELINE, DUPLICATED, printed
 from kbroker.drills.report_types import DrillReport
@@ -38,10 +37,6 @@ BRIEF_WARNINGS_MAX: Final = 3
 TO_PASTE: Final = "Append to the options file, to {}:"
 FAULT_MARK: Final = "  <- the fault"
 _STORY_TIME: Final = re.compile(r" +-?\d+\.\d\d s  ")
-
-
-class _Verbatim(str):
-    """A line that is never wrapped, since the user will paste it."""
 
 
 class PrintableReport(DrillReport):
@@ -80,21 +75,22 @@ def line(result: DrillResult, baseline: DrillResult | None = None, width: int = 
 def details(report: DrillReport, html_path: str = "", columns: int | None = None) -> str:
     """Return the bugs, the warnings and notes, and the summary, without a last line feed."""
     drills = map(_without_allowed_duplicates, report.drills) if report.bugs else report.drills
-    blocks = [*bug_blocks(report), remark_lines([*drills]), _unconfirmed_lines(report)]
-    return _joined([*blocks, _accepted_lines(report), summary_lines(report, html_path)], columns)
+    blocks = [*bug_blocks(report, columns), _fitted(remark_lines([*drills]), columns)]
+    blocks += [_unconfirmed_lines(report, columns), _fitted(_accepted_lines(report), columns)]
+    return _joined([*blocks, _fitted(summary_lines(report, html_path), columns)])
 
 
 def brief(report: DrillReport, html_path: str = "", columns: int | None = None) -> str:
     """Return the short report: the bugs and a summary, without a line for each drill."""
-    blocks = [*bug_blocks(report, is_brief=True), _brief_remarks(report)]
+    blocks = [*bug_blocks(report, columns, is_brief=True), _fitted(_brief_remarks(report), columns)]
     if report.has_failed:  # with its bugs accepted, the next run has time to confirm these
-        blocks.append(_unconfirmed_lines(report))
-    return _joined([*blocks, summary_lines(report, html_path)], columns)
+        blocks.append(_unconfirmed_lines(report, columns))
+    return _joined([*blocks, _fitted(summary_lines(report, html_path), columns)])
 
 
 def wrapped(text: str, columns: int | None) -> str:
     """Break a line between words to fit a terminal's `columns`, and indent its continuation."""
-    if columns is None or len(text) <= columns or isinstance(text, _Verbatim):
+    if columns is None or len(text) <= columns:
         return text
     time = _STORY_TIME.match(text)
     indent = " " * (time.end() if time else len(text) - len(text.lstrip()) + 2)
@@ -103,8 +99,12 @@ def wrapped(text: str, columns: int | None) -> str:
     )
 
 
-def _joined(blocks: Iterable[Sequence[str]], columns: int | None) -> str:
-    return "\n\n".join("\n".join(wrapped(e, columns) for e in lines) for lines in blocks if lines)
+def _fitted(lines: Iterable[str], columns: int | None) -> list[str]:
+    return [wrapped(each, columns) for each in lines]
+
+
+def _joined(blocks: Iterable[Sequence[str]]) -> str:
+    return "\n\n".join("\n".join(lines) for lines in blocks if lines)
 
 
 def _without_allowed_duplicates(drill: DrillResult) -> DrillResult:
@@ -112,34 +112,31 @@ def _without_allowed_duplicates(drill: DrillResult) -> DrillResult:
     return replace(drill, findings=kept)
 
 
-def bug_blocks(report: DrillReport, *, is_brief: bool = False) -> list[list[str]]:
+def bug_blocks(
+    report: DrillReport, columns: int | None = None, *, is_brief: bool = False
+) -> list[list[str]]:
     """Return a block of lines for any error in the user's set-up, and one for each bug."""
     blocks = []
     if (problem := setup_problem(report)) is not None:
         facts = _circumstances(problem.example, is_brief)
-        blocks.append([wording.SETUP_TITLE, *_failure_lines(problem.example, facts)])
+        lines = _failure_lines(problem.example, facts, columns)
+        blocks.append([wrapped(wording.SETUP_TITLE, columns), *lines])
     for number, bug in enumerate(report.bugs, 1):
         is_full = number <= FULL_FAILURES_MAX
         facts = _circumstances(bug.example, is_brief) if is_full else []
         places = wording.places_of(bug)
         is_told = places == [printed(bug.example.name)]
         seen = "" if is_told else f"Seen in {one_line(wording.names_text(places, PLACES_MAX))}."
-        lines = _failure_lines(bug.example, facts, seen, is_brief)
-        pasted = [one_line(each) for each in bug.example.on_accepting]
-        entry, *others = tables_in(bug.to_accept) or [""]
-        if others:
-            count = count_text(len(others), "more entry", "more entries")
-            pasted.append(f"The HTML report has {count} to accept, for other harm in these rounds.")
-        pasted += _pasted_lines(entry, bug.to_keep, is_brief)
-        blocks.append([wording.bug_title(report, number), *lines, *_indented(pasted)])
+        lines = _failure_lines(bug.example, facts, columns, seen, is_brief)
+        lines += _pasted_lines(bug.to_accept, bug.to_keep, columns, is_brief)
+        blocks.append([wrapped(wording.bug_title(report, number), columns), *lines])
     return blocks
 
 
 def failure_text(drill: DrillResult) -> str:
     """Describe one failure in full, without reference to other drills."""
     lines = _failure_lines(drill, _circumstances(drill))
-    lines += _indented([one_line(each) for each in drill.on_accepting])
-    return "\n".join([*lines, *_indented(_pasted_lines(drill.to_accept, drill.to_keep))])
+    return "\n".join([*lines, *_pasted_lines(drill.to_accept, drill.to_keep, columns=None)])
 
 
 def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
@@ -165,9 +162,9 @@ def _brief_remarks(report: DrillReport) -> list[str]:
     # Harm to the results matters more than what the checker fears.
     warnings.sort(key=lambda each: each.finding.rule not in wording.OWN_RULES)
     for each in warnings[:BRIEF_WARNINGS_MAX]:
-        names, title = wording.names_text(each.drills), wording.finding_title(each.finding)
-        harm, seen, reruns = title.partition(" (seen ")  # why an error is only a warning
-        lines.append(f"Warning in {one_line(names)}: {_short(harm)}{_short(seen + reruns)}")
+        names, seen = one_line(wording.names_text(each.drills)), each.finding.sightings
+        harm = replace(each.finding, message=each.finding.message.removesuffix(seen))
+        lines.append(f"Warning in {names}: {_short(wording.finding_title(harm))}{seen}")
     if rest := len(warnings[BRIEF_WARNINGS_MAX:]):
         lines.append(f"--verbose shows {count_text(rest, 'more warning')}.")
     for entry in report.accepted:
@@ -184,25 +181,25 @@ def _short(text: str) -> str:
     return text[:REASON_CHARACTERS_MAX].rsplit(" ", 1)[0].rstrip(",.:;") + "..."
 
 
-def _pasted_lines(to_accept: str, to_keep: str, is_brief: bool = False) -> list[str]:
-    if not is_brief:
-        return _table_lines(wording.TO_ACCEPT, to_accept) + _table_lines(wording.TO_KEEP, to_keep)
-    aims = {"accept it with your reason": to_accept, "try it in every run": to_keep}
-    title = TO_PASTE.format(", or to ".join(aim for aim, text in aims.items() if text))
-    return _table_lines(title, to_accept + to_keep)
+def _pasted_lines(accept: str, keep: str, columns: int | None, is_brief: bool = False) -> list[str]:
+    tables = {wording.TO_ACCEPT: accept, wording.TO_KEEP: keep}
+    if is_brief:
+        aims = {"accept it with your reason": accept, "try it in every run": keep}
+        tables = {TO_PASTE.format(", or to ".join(e for e in aims if aims[e])): accept + keep}
+    return [e for title, text in tables.items() for e in _table_lines(title, text, columns, "  ")]
 
 
-def _table_lines(title: str, text: str) -> list[str]:
-    return _listed(title, [_Verbatim(printable(each)) for each in text.split("\n") if each])
+def _table_lines(title: str, text: str, columns: int | None, indent: str = "") -> list[str]:
+    """List TOML under a title. Only the title is wrapped, since the user will paste the rest."""
+    lines = [indent + printable(each) for each in text.split("\n") if each]
+    return _listed(wrapped(indent + title, columns), lines)
 
 
-def _unconfirmed_lines(report: DrillReport) -> list[str]:
+def _unconfirmed_lines(report: DrillReport, columns: int | None) -> list[str]:
     drills = [e for e in report.drills if e.to_accept and e.result != "failed"][:REMARKS_MAX]
-    if not drills:
-        return []
     names = one_line(wording.names_text([each.name for each in drills]))
     tables = "".join(each.to_accept for each in drills)
-    return _table_lines(wording.TO_ACCEPT_UNCONFIRMED.format(names), tables)
+    return _table_lines(wording.TO_ACCEPT_UNCONFIRMED.format(names), tables, columns)
 
 
 def _accepted_lines(report: DrillReport) -> list[str]:
@@ -214,7 +211,11 @@ def _accepted_lines(report: DrillReport) -> list[str]:
 
 
 def _failure_lines(
-    drill: DrillResult, circumstances: Sequence[str], seen: str = "", is_brief: bool = False
+    drill: DrillResult,
+    circumstances: Sequence[str],
+    columns: int | None = None,
+    seen: str = "",
+    is_brief: bool = False,
 ) -> list[str]:
     errors = wording.errors_in(drill)
     lines = [] if errors else [one_line(drill.reason)]
@@ -224,9 +225,10 @@ def _failure_lines(
         lines.append(f"and {count_text(len(errors) - FINDINGS_MAX, 'more error')}")
     evidence = f"{seen} {wording.confirmation_of(drill)}".strip()
     lines += filter(None, [*circumstances, evidence])
-    # The command is never cut, since it would then be another one.
-    lines.append(_Verbatim(f"Rerun it: {printable(drill.repeat)}"))
-    return [f"{one_line(printed(drill.name))} FAILED. {one_line(drill.fault)}", *_indented(lines)]
+    lines = [f"{one_line(printed(drill.name))} FAILED. {one_line(drill.fault)}", *_indented(lines)]
+    remarks = _fitted(_indented(map(one_line, drill.on_accepting)), columns)
+    # The command is never cut or wrapped, since it would then be another one.
+    return [*_fitted(lines, columns), f"  Rerun it: {printable(drill.repeat)}", *remarks]
 
 
 def _finding_lines(finding: DrillFinding, is_brief: bool = False) -> list[str]:
@@ -283,4 +285,4 @@ def _listed(title: str, lines: Sequence[str]) -> list[str]:
 
 
 def _indented(lines: Iterable[str]) -> list[str]:
-    return [_Verbatim(f"  {e}") if isinstance(e, _Verbatim) else f"  {e}" for e in lines]
+    return [f"  {each}" for each in lines]

@@ -33,10 +33,8 @@ class Announcer:
         what = one_line(f"{harm_clause(worst)}. {worst.library_bug or worst.cause}".strip())
         self._tell(f"{SUSPECTED} {failure.name}, and confirmed: {what}")
 
-    def close(self, scenario: Scenario, *, has_failed: bool) -> None:
-        """Tell the user that a suspected bug was not confirmed, if it was announced earlier.
-
-        Prints nothing if `has_failed`, which means that the scenario's failure was confirmed.
-        """
-        if self._open.pop(scenario, None) and not has_failed:
-            self._tell(f"{SUSPECTED} {scenario}, but not confirmed.")
+    def close(self, scenario: Scenario, final: Verdict, until: str = "") -> None:
+        """Tell the user if an announced bug stays unconfirmed. `until` has cut its reruns short."""
+        if self._open.pop(scenario, None) and not final.errors:
+            outcome = f"its reruns did not end{until}" if until else "not confirmed"
+            self._tell(f"{SUSPECTED} {scenario}, but {outcome}.")

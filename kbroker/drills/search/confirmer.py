@@ -127,7 +127,7 @@ class Confirmer:
             else:
                 ruling = self._suspicions.rule(new, found)
             self._suspicions.note_attempt(scenario, ruling, self._budget.left_s)
-            self.announcer.close(scenario, has_failed=bool(found.errors))
+            self.announcer.close(scenario, found, until)
             on_ruling(ruling._replace(verdict=_with_known(known, ruling.verdict)))
 
     def without_reruns(self, suspect: Verdict, until: str = "") -> Verdict:

@@ -204,8 +204,9 @@ def unconfirmed(suspect: Verdict, until: str = "", sightings: int = 1) -> Verdic
     """Return a verdict with its errors turned into warnings, since no rerun has confirmed them."""
     none = "no rerun had ended" if until else "was not rerun"
     how = f"not in {count_text(suspect.repeats, 'rerun')}" if suspect.repeats else none
-    seen = f"once, and {how}" if sightings == 1 else f"{sightings} times, but not confirmed"
+    often = f"{sightings} times{until or ', but not confirmed'}"
+    seen = f" (seen once, and {how}{until})" if sightings == 1 else f" (seen {often})"
     warnings = [regraded(e, Fact.NOT_CONFIRMED) for e in suspect.errors]
-    findings = [replace(each, message=f"{each.message} (seen {seen}{until})") for each in warnings]
+    findings = [replace(each, message=each.message + seen, sightings=seen) for each in warnings]
     findings += (each for each in suspect.findings if each.level != "error")
     return replace(suspect, findings=findings, failures=0, suspected=suspect.errors)

@@ -109,9 +109,9 @@ class Search:
                 await self._recheck_accepted()
         finally:
             for (scenario, *earlier), verdict in list(self._unsettled.items()):
-                self._settle(
-                    scenario, earlier, self._confirmer.without_reruns(verdict, INTERRUPTED)
-                )
+                final = self._confirmer.without_reruns(verdict, INTERRUPTED)
+                self._confirmer.announcer.close(scenario, final, INTERRUPTED)
+                self._settle(scenario, earlier, final)
 
     async def _recheck_accepted(self) -> None:
         """Rerun scenarios that passed although the user lists them as known failures.
@@ -372,6 +372,6 @@ class Search:
         """Record the verdict on a scenario. `others` are the scenarios run before it."""
         self._unsettled.pop((scenario, *others), None)
         if not verdict.is_interim:
-            self._confirmer.announcer.close(scenario, has_failed=bool(verdict.errors))
+            self._confirmer.announcer.close(scenario, verdict)
         self.verdicts.add(scenario, others, verdict, self._worklog.seconds(scenario))
         self._on_verdict(scenario)

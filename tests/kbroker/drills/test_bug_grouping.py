@@ -74,7 +74,7 @@ def test_each_bug_of_a_round_has_its_own_scenarios_command_and_lines():
     ]
     assert "--only commit+eviction" in stuck.repeat
     accepted = [[e["harm"] for e in tomllib.loads(each.to_accept)["accept"]] for each in bugs]
-    assert accepted == [["lost"], ["stuck"]]
+    assert accepted == [["lost", "commit-past-end"], ["stuck"]]
     assert tomllib.loads(lost.to_keep) == {"keep": [{"scenarios": ["commit+eviction"]}]}
 
 
@@ -112,8 +112,8 @@ def test_a_stall_is_one_bug_whether_or_not_its_consumer_is_still_in_the_group():
     ]
     of_consumer, of_link = report_on(stalls).bugs
     assert (len(of_consumer.scenarios), of_link.scenarios) == (2, ["db.1+reset"])
-    (entry,) = tomllib.loads(of_consumer.to_accept)["accept"]
-    assert {entry["id"], *entry["also"]} == {"left-group", "stands-still:consumer"}
+    entries = tomllib.loads(of_consumer.to_accept)["accept"]
+    assert {each["id"] for each in entries} == {"left-group", "stands-still:consumer"}
 
 
 def test_a_stall_that_the_search_has_put_down_to_another_scenario_is_listed_with_that_bug():

@@ -38,32 +38,62 @@ def test_the_printed_lines_accept_every_failure_of_the_run(fail_on):
         failure("write+sigkill", replace(EARLY, sources=["audit"]), same_as="commit+sigkill"),
     ]
     entries = read_accepted(pasted(report_on(verdicts, fail_on=fail_on))["accept"], ["db"])
-    assert entries[0].also == ["commit-past-end"]
     assert [(e.harm, e.id, e.where, e.scenarios) for e in entries] == [
-        ("lost", "harm-after:fault-at-db", ["out", "in"], ["db.2+reset"]),
+        ("lost", "harm-after:fault-at-db", ["out"], ["db.2+reset"]),
+        ("commit-past-end", "", ["in"], ["db.2+reset"]),
         ("lost", EARLY_ID, ["out", "audit"], ["commit+sigkill"]),
+        *[("write-abandoned", "", [], ["commit+sigkill"])] * (fail_on == "warning"),
     ]
     again = report_on(verdicts, accepted=entries, fail_on=fail_on)
     assert not again.has_failed
     assert {each.state for each in again.accepted} == {"still fails"}
 
 
-def test_a_bug_whose_records_have_different_ids_prints_one_entry_that_accepts_them_all():
+def test_a_bug_whose_records_have_different_ids_prints_an_entry_for_each():
     verdicts = [failure("db.2+reset", replace(EARLY, diagnoses=[*EARLY.diagnoses, Diagnosis()]))]
-    (entry,) = read_accepted(pasted(report_on(verdicts))["accept"], ["db"])
-    assert (entry.id, entry.also) == (EARLY_ID, ["harm-after:fault-at-db"])
+    one, other = read_accepted(pasted(report_on(verdicts))["accept"], ["db"])
+    assert (one.id, other.id) == (EARLY_ID, "harm-after:fault-at-db")
+    assert not report_on(verdicts, accepted=[one, other]).has_failed
+    assert report_on(verdicts, accepted=[one]).has_failed
+
+
+def test_an_entry_of_an_earlier_release_accepts_the_ids_and_rules_in_also():
+    verdicts = [failure("db.2+reset", LOST, checked("commit-past-end"))]
+    entry = replace(ENTRY, also=["harm-after:fault-at-db", "commit-past-end"])
     assert not report_on(verdicts, accepted=[entry]).has_failed
-    assert report_on(verdicts, accepted=[replace(entry, also=[])]).has_failed
 
 
-def test_a_bug_whose_repeat_had_another_harm_prints_one_entry_and_one_count():
+def test_undiagnosed_losses_are_not_called_one_bug_and_are_accepted_one_by_one():
+    first = failure("idle+odd-headers", LOST)
+    second = failure("idle+unordered-timestamps", LOST, same_as=first.name)
+    report = report_on([first, second])
+    assert "Failure 1 of 1: records are lost, because of one or more bugs" in details(report)
+    assert "found at least 1 bug" in details(report)
+
+    entries = read_accepted(pasted(report)["accept"], [])
+    assert report_on([first, second], accepted=entries[:1]).has_failed
+    half_fixed = report_on([Verdict(first.observed), second], rounds=3, accepted=entries)
+    assert [each.state for each in half_fixed.accepted] == ["no longer fails", "still fails"]
+
+
+@pytest.mark.parametrize("is_listed", [False, True])
+def test_the_summary_names_a_scenario_that_an_entry_covers_but_does_not_list(is_listed):
+    names = ["commit+sigkill", "write+sigterm"]
+    entry = replace(ENTRY, cells=names if is_listed else names[:1])
+    report = report_on([failure(each, EARLY) for each in names], accepted=[entry])
+    summary = " ".join(details(report).partition("PASSED")[2].split())
+    assert ("a scenario that it does not list: write+sigterm." in summary) != is_listed
+    assert ("nothing new needs fixing" in summary) == is_listed
+
+
+def test_a_bug_whose_repeat_had_another_harm_prints_both_entries_and_one_count():
     rounds = [Verdict(observed("commit+sigkill"), [each]) for each in (EARLY, checked("stuck"))]
     report = report_on([failure("commit+sigkill", EARLY, other_rounds=rounds)])
 
-    (entry,) = pasted(report)["accept"]
+    entry, _ = pasted(report)["accept"]
     assert (entry["id"], entry["frequency"]) == (EARLY_ID, "2 of 3")
     assert "It failed again in 2 of 3 reruns" in details(report)
-    assert "The HTML report has 1 more entry to accept" in details(report)
+    assert "A round of commit+sigkill also showed stuck" in details(report)
     assert json.loads(json_text(report))["bugs"][0]["to_accept"].count("[[accept]]") == 2
     assert words(page_of(report).find("body")).count("[[accept]]") == 2
 

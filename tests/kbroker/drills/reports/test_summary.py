@@ -47,6 +47,7 @@ def entry(state):
         "cells": ["a+b"],
         "seen_in": [],
         "passed_in": [],
+        "unlisted": [f"db.{n}+lost-response+sigkill" for n in range(5) if state == "still fails"],
     }
     return AcceptedResult(state=state, **fields)
 

@@ -290,6 +290,6 @@ def test_failures_without_a_named_mistake_each_give_their_story_alone():
 
 
 def test_a_long_warning_on_a_terminal_still_says_what_its_reruns_have_shown():
-    seen = "(seen once, and not in 2 reruns before the run was interrupted)"
-    warning = replace(finding("lost", "warning"), message="a result " * 30 + seen)
-    assert f"... {seen}\n" in brief(report(drill("a", warning)))
+    seen = " (seen once, and not in 2 reruns before the run was interrupted)"
+    warning = replace(finding("lost", "warning"), message="a result " * 30 + seen, sightings=seen)
+    assert f"...{seen}\n" in brief(report(drill("a", warning)))

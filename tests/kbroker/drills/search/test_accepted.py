@@ -130,9 +130,9 @@ async def test_a_loss_in_five_scenarios_is_confirmed_and_reported_once(autojump_
     assert [each.scenarios for each in report.bugs] == [RACE]
     assert f"Seen in {', '.join(RACE[:4])} and {RACE[4]}." in brief(report)
     assert run.world.starts == [*[RACE[:1]] * 4, RACE[1:]]
-    (entry,) = pasted(report)
-    assert not (await run(RACE, lambda _: {}, accepted=[entry])).has_failed
-    assert (await run(["cache.1+reset"], lambda _: {}, accepted=[entry])).has_failed
+    entries = pasted(report)
+    assert not (await run(RACE, lambda _: {}, accepted=entries)).has_failed
+    assert (await run(["cache.1+reset"], lambda _: {}, accepted=entries)).has_failed
 
 
 async def test_an_entry_for_harm_after_one_fault_does_not_accept_that_bug_after_others(

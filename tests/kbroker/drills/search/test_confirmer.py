@@ -231,7 +231,7 @@ async def test_a_second_sighting_beside_another_job_does_not_count(autojump_cloc
     [
         ("1", "seen once, and no rerun had ended"),
         ("100", "seen once, and not in 2 reruns"),
-        ("10001", "seen 2 times, but not confirmed"),  # again after the round before it
+        ("10001", "seen 2 times"),  # again after the round before it
     ],
 )
 async def test_an_interrupted_confirmation_says_what_its_reruns_have_shown(
@@ -301,6 +301,15 @@ async def test_another_bug_is_announced_while_the_first_is_being_reduced(autojum
     world.findings = lambda name: [checked("commit-past-end")] * (name == RESETS[2])
     await world.run(RESETS, jobs=2, on_long_work=tell)
     assert times_s in ([1, 2], [1, 3])  # its round begins before or after the first rerun
+
+
+async def test_a_suspicion_is_not_taken_back_by_an_interruption(autojump_clock, world):
+    told, world.loses = [], lambda _: True
+    with trio.move_on_after(1.5):
+        await world.run([FIRST], on_long_work=told.append)
+    assert suspected(told)[1:] == [
+        f"Suspected in {FIRST}, but its reruns did not end before the run was interrupted."
+    ]
 
 
 async def test_a_false_alarm_is_taken_back(autojump_clock, world):
