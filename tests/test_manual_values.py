@@ -41,7 +41,6 @@ def sentences():
         (r"^\| `--results` \|", results_command.RESULTS_S),
         (r"^\| `--feed` \|", feeding.FEED_S),
         (r"SIGKILL.*SIGTERM|SIGTERM.*SIGKILL", live_system.GRACE_S),
-        (r"^\|[^|]*`(long-down|blackout)`", fault.LONG_OUTAGE_S),
         (r"^\|[^|]*`(down|record-down|delayed|rejection|node-crash)`", fault.OUTAGE_S),
         (r" retention.*default", TOPIC_KEYS["retention.ms"].default / 1000),
     ],

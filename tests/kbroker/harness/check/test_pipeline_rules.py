@@ -28,7 +28,7 @@ class TestCommitBeforeOutput:
         story.commit(3)
         output(story, f"x@{int((story.now_s + 1000) * 1000)}")
         (found,) = story.findings()
-        assert found.fix.endswith("commit only after the output is acknowledged.")
+        assert found.fix.startswith("commit only after the output is acknowledged; if the consumer")
 
     def test_a_commit_after_the_acknowledgement_is_correct(self, story):
         start(story)
