@@ -24,6 +24,7 @@ from kbroker.compat.leftovers import made_by
 from kbroker.compat.placing import is_coordinated_by
 from kbroker.compat.plugin import KINDS, SESSION, missing_java
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import require_topic_ids
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
@@ -70,6 +71,7 @@ def asked_versions(request: pytest.FixtureRequest) -> Iterator[set[tuple[int, in
         if is_theirs and version not in served.get(key, ()):
             name = API_TABLE[key].name if key in API_TABLE else key
             pytest.skip(f"{name} v{version} is not served")
+        require_topic_ids(served, key, version)
 
     RawClient.noting = note
     yield asked
@@ -83,6 +85,9 @@ def needed_apis(request: pytest.FixtureRequest) -> None:
     if needed:
         request.getfixturevalue("broker")
         _skip_unless_served(request.config, needed)
+        served = request.config.stash[SERVED]
+        for key in needed:
+            require_topic_ids(served, key, served[key].start)
 
 
 @pytest.fixture(autouse=True)

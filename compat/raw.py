@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     R = TypeVar("R", bound=Message)
 
 FRAME_BYTES_MAX = 256 << 20
+RECENT = 6  # exchanges, among which a third equal one is taken for a poll
 HISTORY_MAX = 200
 CLIENT_ID = "compat"
 
@@ -186,8 +187,13 @@ class RawClient:
         decoded = self.screened(decode(response, used, frame, position))
         RawClient.latest = None if sent is None else (sent, used, decoded)
         if sent is not None and self.terms is not None:
-            RawClient.history.append((sent, used, decoded))
+            self._remember((sent, used, decoded))
         return restored(request, version, used, decoded) if isinstance(version, Prefer) else decoded
+
+    def _remember(self, exchange: tuple[Message, int, Message]) -> None:
+        """Add to the history, but only the start of a poll, which would push out all else."""
+        if list(self.history)[-RECENT:].count(exchange) < 2:
+            self.history.append(exchange)
 
     def exchange(self, frame: bytes) -> bytes:
         """Send one request frame and read one response frame."""

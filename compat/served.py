@@ -49,6 +49,20 @@ BATCHED: Mapping[int, tuple[int, set[str]]] = {
     ApiKey.LEAVE_GROUP: (3, {"members"}),
     ApiKey.DELETE_TOPICS: (6, set()),
 }
+# From these versions on, an API has only the ids of topics, which clients learn from Metadata.
+BY_TOPIC_ID: Mapping[int, int] = {
+    ApiKey.PRODUCE: 13,
+    ApiKey.FETCH: 13,
+    ApiKey.OFFSET_COMMIT: 10,
+    ApiKey.OFFSET_FETCH: 10,
+    ApiKey.TXN_OFFSET_COMMIT: 6,
+    ApiKey.CONSUMER_GROUP_HEARTBEAT: 0,
+    ApiKey.SHARE_GROUP_HEARTBEAT: 0,
+    ApiKey.SHARE_FETCH: 0,
+    ApiKey.SHARE_ACKNOWLEDGE: 0,
+}
+TOPIC_IDS_SINCE = 10  # of Metadata
+SHARE_KEY_TYPE, SHARE_KEYS_SINCE = 2, 6  # of FindCoordinator
 # A valid request has the same effect without these.
 DISPENSABLE = frozenset(
     (
@@ -73,12 +87,18 @@ class Prefer:
     oldest: int = 0
 
 
+def require_topic_ids(served: Mapping[int, range], key: int, version: int) -> None:
+    """Raise NotServed if this version needs the ids of topics, and Metadata does not tell them."""
+    if version in served.get(key, ()) and version not in _usable(served, key):
+        raise NotServed(f"Metadata v{TOPIC_IDS_SINCE} is not advertised")
+
+
 def nearest(served: Mapping[int, range], key: int, wanted: Prefer) -> int | None:
     """Return the served version that replaces the preferred one, or None if there is none.
 
     That is the newest up to the preferred one, or else a later one that has all its fields.
     """
-    api, offered = API_TABLE[key], served.get(key, range(0))
+    api, offered = API_TABLE[key], _usable(served, key)
     preferred = min(wanted.version, api.max_version)
     if preferred in offered:
         return preferred
@@ -95,6 +115,8 @@ def nearest(served: Mapping[int, range], key: int, wanted: Prefer) -> int | None
 def fitted(request: Message, wanted: Prefer, served: Mapping[int, range]) -> tuple[Message, int]:
     """Return the request to send and its version. Raises NotServed if none says the same."""
     key = request.API_KEY or 0
+    if isinstance(request, FindCoordinatorRequest) and request.key_type == SHARE_KEY_TYPE:
+        wanted = Prefer(wanted.version, oldest=SHARE_KEYS_SINCE)
     version = nearest(served, key, wanted)
     if version == wanted.version:
         return request, version
@@ -104,6 +126,7 @@ def fitted(request: Message, wanted: Prefer, served: Mapping[int, range]) -> tup
         written_for = BATCHED[key][0] - 1 if is_reshaped else wanted.version
         if sent is not None and not any(_dropped(sent, written_for, version)):
             return sent, version
+    require_topic_ids(served, key, wanted.version)
     lacking = f" v{wanted.version}" if key in served else ""
     raise NotServed(f"{API_TABLE[key].name}{lacking} is not advertised")
 
@@ -141,6 +164,14 @@ def require_configs(names: Collection[str], error_code: int) -> None:
     """Raise NotServed if the broker refused to prepare a topic because of these valid configs."""
     if names and error_code == ErrorCode.INVALID_CONFIG:
         raise NotServed(f"{' or '.join(names).replace('_', '.')} {IS_REFUSED}")
+
+
+def _usable(served: Mapping[int, range], key: int) -> range:
+    offered = served.get(key, range(0))
+    has_ids = max(served.get(ApiKey.METADATA, ()), default=TOPIC_IDS_SINCE) >= TOPIC_IDS_SINCE
+    if has_ids or key not in BY_TOPIC_ID:
+        return offered
+    return range(offered.start, min(offered.stop, BY_TOPIC_ID[key]))
 
 
 def _is_reshaped(key: int, preferred: int, version: int) -> bool:

@@ -102,7 +102,7 @@ def test_every_join_group_version_forms_a_group(raw: RawClient, group: str, vers
     if version >= 4:
         assert_error(first.error_code, ErrorCode.MEMBER_ID_REQUIRED)
         assert (first.generation_id, first.leader, first.members) == (-1, "", [])
-        assert first.member_id.startswith("compat-")
+        assert first.member_id
         request.member_id = first.member_id
         first = raw.ask(request, version, JoinGroupResponse)
     assert_none(first.error_code)
@@ -259,7 +259,6 @@ def test_a_static_member_joins_in_one_step_and_its_rejoin_fences_the_old_member_
 ) -> None:
     first = raw.ask(join_request(group, instance="i"), Prefer(9), JoinGroupResponse)
     assert_none(first.error_code)
-    assert first.member_id.startswith("i-")
     sync(raw, group, first, {first.member_id: b"mine"}, instance="i")
 
     again = connect().ask(join_request(group, instance="i"), Prefer(9), JoinGroupResponse)

@@ -26,7 +26,7 @@ from kbroker.compat.behaviour.transactions import (
 )
 from kbroker.compat.kit.producers import BUMPING_END_VERSION
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.served import Prefer
+from kbroker.compat.served import NotServed, Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
@@ -80,6 +80,8 @@ def max_timeout_ms(raw: RawClient) -> int:
         resource_type=BROKER, resource_name=str(node_id), configuration_keys=[MAX_TIMEOUT]
     )
     answer = raw.ask(DescribeConfigsRequest(resources=[wanted]), Prefer(4), DescribeConfigsResponse)
+    if not answer.results[0].configs:
+        raise NotServed(f"{MAX_TIMEOUT} is not advertised")
     (found,) = answer.results[0].configs
     return int(found.value or "")
 

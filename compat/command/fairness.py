@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 GENERATED = re.compile(r"\b(producer-|member-|uuid-|session-|topic-id-|id (?=\d+ of ))\d+")
 # The random end of a member id, which is a UUID on Kafka. Clients do not look into it.
 MEMBER_ID = re.compile(r'"member_id": "[^"]*-([0-9a-f]{16,})"')
+# Nor do they look at its start, which is the client id or the instance id on Kafka.
+WHOLE_MEMBER_ID = re.compile(r'(?<=[" ])[^" ]*?(?<!other )\b(uuid-\d+)(?=")')
 # The fields that tell the entries of a list apart.
 IDENTITY = ("topic", "topic_name", "topic_id", "name", "group_id", "partition_index", "partition")
 BROKER_FIELDS = ("broker_ids", "replicas", "broker_id", "replica_id")
@@ -67,9 +69,10 @@ def renumbered(pairs: Iterable[tuple[Tree, Tree]]) -> Iterator[tuple[Tree, Tree]
     seen: set[str] = set()
     names: dict[str, str] = {}
     opaque: dict[str, str] = {}
+    members: dict[str, str] = {}  # Kafka's ids, by their random end
     for expected, actual in pairs:
-        fresh = defaultdict(list)
-        for found in GENERATED.finditer(json.dumps(expected)):
+        fresh, recorded = defaultdict(list), json.dumps(expected)
+        for found in GENERATED.finditer(recorded):
             if found[0] not in seen:
                 seen.add(found[0])
                 fresh[found[1]].append(found[0])
@@ -87,6 +90,9 @@ def renumbered(pairs: Iterable[tuple[Tree, Tree]]) -> Iterator[tuple[Tree, Tree]
             else:
                 names[name] = f"other {name}" if name in names.values() else name
         renamed = GENERATED.sub(lambda found: names[found[0]], text)
+        if "uuid-" in recorded:
+            members.update((found[1], found[0]) for found in WHOLE_MEMBER_ID.finditer(recorded))
+            renamed = WHOLE_MEMBER_ID.sub(lambda found: members.get(found[1], found[0]), renamed)
         yield expected, actual if renamed == original else json.loads(renamed)
 
 

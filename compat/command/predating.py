@@ -28,22 +28,25 @@ if TYPE_CHECKING:
     from .target import Target
 
 SLIGHT = ("error_message", ORDER)  # the ends of paths
+# The other topic configs of the oldest recording are as old as record format 2.
+LATER_CONFIGS = re.compile(r"^(local|remote|max\.compaction)\.|level|before|after|downconversion")
 # Rules that Kafka added without a version of their own, before its oldest recording. Each has an
-# API version that only brokers with the rule serve, and a pattern for "CHECK: STEP = EXPECTED".
+# API version that only brokers with the rule serve, and a pattern for
+# "CHECK: STEP = EXPECTED -> ACTUAL".
 RULES = {
     "the verification of transactional writes (KIP-890)": (
         ("TxnOffsetCommit", 4),
         r"not_added_to_the_transaction|/(Produce|TxnOffsetCommit)/.* not added"
-        r"|/TxnOffsetCommit/.* = .*INVALID_PRODUCER_ID_MAPPING"
+        r"|/TxnOffsetCommit/.* = .*INVALID_PRODUCER_ID_MAPPING.* -> "
         r"|^transactions\.records/.* first = \[-1\]",  # which repeats the batch before it
     ),
     "capping min.insync.replicas at the replication factor (KIP-966)": (
         ("Produce", 10),
-        r"min_isr_exceeds",
+        r"min_isr_exceeds.* -> .*NOT_ENOUGH_REPLICAS",
     ),
     "the refusal of unknown special timestamps": (
         ("ListOffsets", 9),
-        r"(/ListOffsets/|list_offsets/).* = .*UNSUPPORTED_VERSION",
+        r"(/ListOffsets/|list_offsets/).* = .*UNSUPPORTED_VERSION.* -> ",
     ),
     "the configs of client metrics (KIP-714)": (
         ("ListConfigResources", 0),
@@ -100,20 +103,27 @@ class Novelties:
             if target.served.get(KEYS[api], range(0)).stop <= version
         }
         is_older = bool(earlier_releases(reference, target.served))
+        recorded_in_all = set(topic_keys(reference)).intersection(
+            *map(topic_keys, RELEASES.values())
+        )
         self._configs = [
             name
             for name, key in topic_keys(reference).items()
-            if is_older and not any(one.name in target.settings for one in key.synonyms)
+            if is_older and (name not in recorded_in_all or LATER_CONFIGS.search(name))
+            if not any(one.name in target.settings for one in key.synonyms)
         ]
 
     def explaining(self, check: Check, difference: Difference) -> str:
         """Return the reason if the broker predates what a difference is about, or else ""."""
         expected = [one.expected for one in difference.fields]
-        text = f"{check.id}: {difference.step or difference.place} = {expected}"
+        actual = [one.actual for one in difference.fields]
+        text = f"{check.id}: {difference.step or difference.place} = {expected} -> {actual}"
+        if isinstance(difference.actual, str):  # no age explains a missing or unreadable response
+            return ""
         for rule, pattern in self._rules.items():
             if re.search(pattern, text):
                 return f"the broker predates {rule}"
-        if any("INVALID_CONFIG" in str(one.actual) for one in difference.fields):
+        if "INVALID_CONFIG" in str(actual):
             for name in self._configs:
                 if repr(name) in str(difference.request):
                     return f"the broker lacks the config {name}"

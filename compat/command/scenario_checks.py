@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 # Scenarios that go through all APIs, and in which one API does not build on another.
 INDEPENDENT = re.compile(r"(boundaries|twice|frames)\.")
 OF_THE_LOG = re.compile(r"\.(\w+_watermark|(last_stable_|end_|log_start_)?offset)$")
+TRANSACTIONS_V2_SINCE = {"Produce": 12, "TxnOffsetCommit": 5, "EndTxn": BUMPING_END_VERSION}
 SECURED = ("acls.", "logins.", "rights.", "topic_ids.")  # these need a login
 
 
@@ -210,7 +211,7 @@ def _leaves_another_state(theirs: Entry, ours: Entry | None, difference: Differe
     """Return whether a step that is not judged may have had another effect than on Kafka."""
     if theirs.api == NOTE or READS.match(theirs.api):
         return False
-    if ours and ours.api == "EndTxn" and ours.sent_version < BUMPING_END_VERSION <= ours.version:
+    if ours and _is_of_older_transactions(ours):
         return True
     if ours and not ours.why_not_sent:
         return difference is not None and _has_other_effect(difference)
@@ -218,6 +219,14 @@ def _leaves_another_state(theirs: Entry, ours: Entry | None, difference: Differe
         return False
     codes = error_codes(theirs.answer)
     return not codes or not codes.isdisjoint(("NONE", "MEMBER_ID_REQUIRED"))
+
+
+def _is_of_older_transactions(step: Entry) -> bool:
+    """Return whether a step for transaction.version 2 went out in a version before that."""
+    is_older = step.sent_version < TRANSACTIONS_V2_SINCE.get(step.api, 0) <= step.version
+    return (
+        is_older and isinstance(step.request, dict) and bool(step.request.get("transactional_id"))
+    )
 
 
 def _has_other_effect(difference: Difference) -> bool:
@@ -257,7 +266,8 @@ def _explained(
     history = History()
     parted: dict[str, set[str]] = {}  # what each such write changes, by its label
     previous: tuple[Exchange, ...] = ()
-    for key, entry in by_name(observed.history or observed.transcript).items():
+    for entry in observed.history or observed.transcript:  # all preparations have the same name
+        key = entry.step, entry.api, entry.version
         if found := differences.get(key):
             # A derived value has no request, so the one that it comes from stands in.
             source = previous if entry.api == NOTE else ()

@@ -66,14 +66,14 @@ class Applied:
 
     def _await_change(self) -> None:
         self._count += 1
-        value = str(self._count)
+        value = str(10**9 + self._count)
         self._peer.quietly(
-            alter(TOPIC, self._topic, ("flush.messages", SET, value)),
+            alter(TOPIC, self._topic, ("retention.ms", SET, value)),
             self._peer.last(IncrementalAlterConfigsRequest),
             IncrementalAlterConfigsResponse,
         )
         self._peer.wait(
-            describe(TOPIC, self._topic, ["flush.messages"]),
+            describe(TOPIC, self._topic, ["retention.ms"]),
             self._peer.last(DescribeConfigsRequest),
             DescribeConfigsResponse,
             lambda answer: answer.results[0].configs[0].value == value,

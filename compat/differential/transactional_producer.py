@@ -45,7 +45,7 @@ def await_transactions(peer: Peer) -> None:
         lambda answer: not answer.coordinators[0].error_code,
     )
     there = (ErrorCode.NONE, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
-    peer.until(
+    peer.wait(
         DescribeTransactionsRequest(transactional_ids=[peer.name(f"{i}") for i in range(PLACES)]),
         0,
         DescribeTransactionsResponse,
@@ -98,7 +98,7 @@ class Producer(TransactionalState):
             self.adopt(answer)
 
     def settle(self) -> None:
-        self.peer.until(
+        self.peer.wait(
             self.describe_request(),
             0,
             DescribeTransactionsResponse,

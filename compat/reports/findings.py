@@ -13,6 +13,7 @@ from .baseline import keyed_fields
 from .grouping import Symptom, grouped
 from .impact import Severity, causes
 from .labels import readable_text
+from .results import BROKER_FAILS
 from .stock_clients import clients_of_test, oddity, senders
 
 if TYPE_CHECKING:
@@ -62,7 +63,7 @@ class DifferenceGroup:
 
 
 def findings_of(checks: Sequence[Check], baseline: Baseline) -> list[DifferenceGroup]:
-    """Return the findings: new before accepted ones, then by severity and by frequency."""
+    """Return the findings: new before accepted ones, crashes first, then by rank and count."""
     symptoms: dict[bool, list[Symptom]] = {False: [], True: []}
     differences = ((check, one) for check in checks for one in check.differences)
     for number, (check, whole) in enumerate(differences):
@@ -84,7 +85,8 @@ def findings_of(checks: Sequence[Check], baseline: Baseline) -> list[DifferenceG
             said = next(filter(None, (each.message for each in one.symptoms)), "")
             which = first.odd or cut(readable_text(said), 120) or first.scenario
             one.cause = replace(one.cause, title=f"{one.cause.title} ({which})")
-    return sorted(found, key=lambda f: (f.is_accepted, f.cause.severity, -f.count, f.cause.title))
+    found.sort(key=lambda one: (one.cause.severity, -one.count, one.cause.title))
+    return sorted(found, key=lambda one: (one.is_accepted, one.example.place != BROKER_FAILS))
 
 
 def _by_cause(check_id: str, difference: Difference) -> Iterator[tuple[Cause, Difference, int]]:

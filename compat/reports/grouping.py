@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 VAGUE = ("INVALID_RECORD", "INVALID_REQUEST", "CORRUPT_MESSAGE", "UNKNOWN_SERVER_ERROR")
 # Brokers check these rules in one place for all APIs.
 SHARED_RULES = ("INVALID_CONFIG", "INVALID_TOPIC_EXCEPTION", "OFFSET_METADATA_TOO_LARGE")
+OLDER_CODES = {"TRANSACTION_ABORTABLE": "INVALID_TXN_STATE"}  # of earlier versions, for one rule
 # The codes that depend on earlier requests, and the fields that do not.
 OF_STATE = re.compile(
     r"UNKNOWN_(?!SERVER)|EXISTS|SEQUENCE|GENERATION|REBALANCE|EPOCH|FENCED|STATE|RANGE|NOT_FOUND"
@@ -37,6 +38,7 @@ OF_STATE = re.compile(
 STATELESS = re.compile(r"_ms$|operations|host|port|_type$|crc|attributes|Produce.log_start")
 OF_THE_LOG = re.compile(r"offset$|watermark|^records")  # any other write to the log moves these
 UNSPECIFIC = re.compile(r"(?i)assert|time[ d_]*out|^Failed|IndexError")
+SUCCESSES = {"NONE", "MEMBER_ID_REQUIRED"}
 ALREADY_DONE = {"TOPIC_ALREADY_EXISTS", "INVALID_PARTITIONS"}
 KAFKA_FAILS = "Requests on which Apache Kafka fails internally get another response"
 
@@ -103,9 +105,10 @@ def grouped(every: Sequence[Symptom]) -> list[list[Symptom]]:
     ]
     steps = [one for one in symptoms if not one.difference.failure]
     for one in symptoms:
-        one.key, one.heading = _first_key(one), one.cause.habit
+        one.key = _first_key(one)
+        one.heading = one.cause.habit if one.key == one.cause.habit else ""
     _join_dry_runs(symptoms)
-    followers = _followers(symptoms)
+    followers = _followers(symptoms) | _without_a_session(steps)
     first = [one for one in steps if one not in followers]
     _join_odd_requests([one for one in symptoms if one not in followers])
     _join_early_refusals(first)
@@ -123,17 +126,20 @@ def grouped(every: Sequence[Symptom]) -> list[list[Symptom]]:
 
 def _first_key(one: Symptom) -> str:
     api, difference = one.difference.api, one.difference
-    if not one.cause.habit and (subject := lookup("together", one.cause.title)):
-        return str(subject)
+    subject = lookup("together", one.cause.title)
+    subject = subject or lookup("together", f"{api}: {' instead of '.join(one.codes[::-1])}")
+    is_general = one.cause.habit and NULL_OR_EMPTY not in one.cause.habit
+    if subject and not is_general:
+        return str(subject).format(api)
     if one.cause.habit or one.cause.clients:
         return one.cause.habit or one.cause.title
     if one.codes:
-        expected, actual = one.codes
+        expected, actual = (OLDER_CODES.get(code, code) for code in one.codes)
         if expected in VAGUE and actual == "NONE":  # Kafka's message tells the rules apart
             words = re.findall(r"\b[A-Za-z]+\b", one.message)[:3]
             return f"{one.codes} {one.odd or words or (api, one.scenario)}"
         is_shared = expected in SHARED_RULES or {"NONE", *VAGUE}.isdisjoint(one.codes)
-        return f"{'' if is_shared else api} {one.codes}"
+        return f"{'' if is_shared else api} {expected, actual}"
     return _key_of_failure(one) if difference.failure else one.cause.title
 
 
@@ -198,6 +204,21 @@ def _followers(symptoms: Sequence[Symptom]) -> dict[Symptom, Symptom]:
     return roots
 
 
+def _without_a_session(steps: Sequence[Symptom]) -> dict[Symptom, Symptom]:
+    """Return the fetches that go on with a session, each with the response that declined it."""
+    declined = {
+        one.scenario: one
+        for one in steps
+        if one.name == "session_id" and one.fields[0].actual == 0 and not _is_incremental(one)
+    }
+    return {s: declined[s.scenario] for s in steps if s.scenario in declined and _is_incremental(s)}
+
+
+def _is_incremental(one: Symptom) -> bool:
+    request = one.difference.request
+    return isinstance(request, dict) and request.get("session_epoch", -1) not in (0, -1)
+
+
 def _depends_on_state(one: Symptom) -> bool:
     if one.heading or one.cause.clients or one.cause.severity is Severity.DATA:
         return False
@@ -239,6 +260,9 @@ def _join_early_refusals(steps: Sequence[Symptom]) -> None:
     moved = {one.key: refusals[at] for one, at in errors if at in refusals and not one.heading}
     for one in steps:
         one.key = moved.get(one.key, one.key)
+        if _is_of_entries(one) and not one.heading:  # the error may be in the entry that differs
+            for code in sorted(error_codes(one.fields[0].actual)):
+                one.key = refusals.get((one.scenario, one.difference.api, code), one.key)
 
 
 def _join_overlapping(steps: Sequence[Symptom]) -> None:
@@ -262,7 +286,8 @@ def _join_overlapping(steps: Sequence[Symptom]) -> None:
 
 def _join_tests(tests: Sequence[Symptom], steps: Sequence[Symptom]) -> None:
     """Join each failed test or preparation with the steps that show why, if some do."""
-    distinct = list({(one.key, one.cause.title, one.odd): one for one in steps[::-1]}.values())
+    kinds = {(s.key, s.cause.title, s.odd, bool(s.message)): s for s in steps[::-1]}
+    distinct = list(kinds.values())
     known = Counter(one.key for one in steps)
     for test in tests:
         found = [] if test.heading else next(filter(None, _suspects(test, distinct)), [])
@@ -274,10 +299,10 @@ def _join_tests(tests: Sequence[Symptom], steps: Sequence[Symptom]) -> None:
                 test.cause = replace(
                     test.cause, severity=max(test.cause.severity, Severity.CLIENTS)
                 )
-    # The variants of one test that fail at the same statement stay together.
+    # The variants of one test that expect the same error, or none, stay together.
     variants = defaultdict(list)
     for test in tests:
-        variants[test.cause.title, test.difference.place].append(test)
+        variants[test.cause.title, test.codes[:1]].append(test)
     for alike in variants.values():
         keys = Counter(one.key for one in alike if one.key in known) or Counter([alike[0].key])
         for test in (one for one in alike if one.key not in known):
@@ -293,6 +318,9 @@ def _suspects(test: Symptom, steps: Sequence[Symptom]) -> Iterator[list[Symptom]
         yield [one for one in alike if one.odd == test.odd and test.odd]
         yield [one for one in alike if len(_words(one.message) & _words(test.check.id)) > 1]
         yield alike if test.codes[0] not in VAGUE else []
+        if test.codes[0] not in ("NONE", *VAGUE) and len(failed.mismatches) == 1:
+            missed = [one for one in of_api if one.codes[:1] == test.codes[:1] and not one.odd]
+            yield [one for one in missed if SUCCESSES & {one.codes[1], test.codes[1]}]
         return
     ordinary = [one for one in steps if not one.odd]
     of_api = [one for one in of_api if not one.odd]
@@ -306,6 +334,8 @@ def _suspects(test: Symptom, steps: Sequence[Symptom]) -> Iterator[list[Symptom]
     lacks_placeholder = any(one.expected == "-1" for one in failed.fields)
     if failed.mismatches == (NULL_OR_EMPTY,):
         yield [one for one in of_api if NULL_OR_EMPTY in one.cause.habit]
+    awaited = re.findall(r"expected .*?ErrorCode\.(\w+)", failed.failure.partition("\n")[0])
+    yield [one for one in of_api if one.codes and one.codes[0] in awaited]
     yield [one for one in named if errors and one.cause.habit and lacks_placeholder]
     yield [one for one in of_api if one.codes[:1] == ("NONE",) and one.codes[1] in errors]
     yield [one for one in named if not (one.codes or one.cause.habit or _is_of_entries(one))]
@@ -320,13 +350,19 @@ def _suspects(test: Symptom, steps: Sequence[Symptom]) -> Iterator[list[Symptom]
         said = failed.failure.partition("\n")[0].replace("_", "").lower()
         terms = [(one, term) for one in ordinary for term in one.codes or [one.name] if "_" in term]
         yield [one for one, term in terms if re.sub("_(EXCEPTION)?", "", term).lower() in said]
-    grave = [one for one in ordinary if one.cause.severity < Severity.DETAIL]
+    awaits_a_value = "last result" in failed.failure
+    if subject := lookup("shows", f"{test.check.id}: {failed.place}"):
+        yield [one for one in ordinary if re.search(subject, one.summary)]
     if not test.name and (subject := lookup("relies", test.check.id)):
-        found = [one for one in grave if re.search(subject, one.summary)]
-        yield [one for one in found if is_client or one.heading or not one.codes]
+        found = [one for one in ordinary if re.search(subject, one.summary)]
+        grave = [one for one in found if one.cause.severity < Severity.DETAIL]
+        may_see_errors = is_client and not awaits_a_value
+        yield [one for one in grave if may_see_errors or one.heading or not one.codes]
     values = [one for one in of_api if not (one.codes or one.cause.habit or test.name)]
-    yield [one for one in values if one in of_area and one.cause.severity is Severity.DATA]
-    if "Describe" in failed.api and not failed.mismatches:  # it waited for a state in vain
+    if failed.mismatches:
+        yield [one for one in values if one in of_area and one.cause.severity is Severity.DATA]
+    elif "Describe" in failed.api:  # it missed an entry, or waited for a value in vain
+        yield [one for one in values if _is_of_entries(one) != awaits_a_value]
         yield values
 
 

@@ -85,7 +85,9 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
     if difference.place == BROKER_FAILS:
         where = "under several checks at once" if check_id == WHOLE_RUN else f"in {check_id}"
         why = "Every client loses the broker, whichever of them sends the request."
-        return [(Cause(Severity.CLIENTS, f"The broker crashes or hangs {where}", why), None)]
+        crash = Cause(Severity.CLIENTS, f"The broker crashes or hangs {where}", why)
+        odd = oddity(check_id, difference)
+        return [(_of_odd_request(crash, odd) if odd else crash, None)]
     if check_id.startswith("logins.") and difference.fields:
         return [(_before_the_login(difference), field) for field in difference.fields]
     found = _causes(check_id, difference)

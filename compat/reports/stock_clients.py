@@ -32,8 +32,8 @@ def oddity(check_id: str, difference: Difference) -> str:
     names = [f"{api} v{difference.version}", *[f"{check_id}: {step}"] * (step[-6:] != " whole")]
     if found := next(filter(None, (lookup("unsent", name) for name in names)), None):
         return str(found)
-    if difference.failure and not difference.mismatches:  # the last request may be innocent
-        return ""
+    if difference.failure and not (difference.mismatches or step):
+        return ""  # a test's last request may be innocent
     for name, value in leaves(difference.request):
         if found := lookup("unsent_values", f"{api}.{name}={json.dumps(value)[:40]}"):
             return str(found).format(name)

@@ -6,7 +6,13 @@ from kbroker.compat.behaviour import groups, topic_requests
 from kbroker.compat.command.scenario_checks import scenario_checks
 from kbroker.compat.differential.recording import record
 from kbroker.compat.differential.scenario_runner import Side, askable, run_all
-from kbroker.compat.differential.scenarios import group_offsets, idempotence, offsets, scenario
+from kbroker.compat.differential.scenarios import (
+    group_offsets,
+    idempotence,
+    offsets,
+    scenario,
+    transactions,
+)
 from kbroker.compat.differential.topic_requests import make_topic
 from kbroker.compat.guard import Guard
 from kbroker.compat.kit import request_for
@@ -14,6 +20,7 @@ from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import RawClient, Terms
 from kbroker.compat.served import NotServed, Prefer, fitted
 from kbroker.wire.api_keys import ApiKey
+from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 
 # Older than topic ids and batched requests.
@@ -28,6 +35,7 @@ OLD = {
     ApiKey.OFFSET_FETCH: range(1, 6),
     ApiKey.LEAVE_GROUP: range(3),
     ApiKey.DESCRIBE_GROUPS: range(0),
+    ApiKey.DESCRIBE_TRANSACTIONS: range(0),
 }
 
 
@@ -49,11 +57,19 @@ def test_the_nearest_served_version_is_chosen(served, version):
         (request_for.fetch("t", 0, leader_epoch=3), Prefer(17), range(9)),
         (request_for.committed_offsets("g"), Prefer(9), range(2)),
         (FindCoordinatorRequest(coordinator_keys=["a", "b"]), Prefer(6), range(4)),
+        (FindCoordinatorRequest(coordinator_keys=["a"], key_type=2), Prefer(6), range(6)),
     ],
 )
 def test_a_version_that_would_change_the_request_is_not_used(message, wanted, served):
     with pytest.raises(NotServed, match=f"v{wanted.version} is not advertised"):
         fitted(message, wanted, {message.API_KEY: served})
+
+
+def test_without_topic_ids_in_metadata_a_request_uses_names_or_is_not_sent():
+    served = OLD | {ApiKey.FETCH: range(18), ApiKey.CONSUMER_GROUP_HEARTBEAT: range(2)}
+    assert fitted(request_for.fetch("t", 0), Prefer(17), served)[1] == 12
+    with pytest.raises(NotServed, match="Metadata v10"):
+        fitted(ConsumerGroupHeartbeatRequest(), Prefer(1), served)
 
 
 def test_the_helpers_of_tests_work_with_old_versions(broker, unique, asked_versions):
@@ -73,6 +89,7 @@ def test_the_helpers_of_tests_work_with_old_versions(broker, unique, asked_versi
 @pytest.mark.parametrize(
     ("chosen", "check_id", "remark"),
     [
+        (transactions.producers, "InitProducerId/v4", ""),
         (offsets.listed, "ListOffsets/v4", ""),
         (idempotence.pipelined, "Produce/v13", "sent as v7, since v13 is not advertised"),
         (group_offsets.removed, "OffsetFetch/v9", "sent as v5, since v9 is not advertised"),
@@ -85,6 +102,7 @@ def test_a_broker_with_fewer_versions_equals_its_own_recording(broker, chosen, c
     (observed,) = run_all([chosen], {"r": old}, askable(side.served, side.served), "a", at_once=1)
     checks = {c.id: c for c in scenario_checks(chosen, recording, old.served, observed["r"])}
     assert {check.outcome for check in checks.values()} <= {"equal", "not supported"}
+    assert chosen.is_runnable(old.served)
     judged = checks[f"{chosen.name}/{check_id}"]
     assert (judged.outcome, judged.reason) == ("equal", remark)
 

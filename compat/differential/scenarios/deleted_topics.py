@@ -31,7 +31,7 @@ from kbroker.wire.messages.produce import ProduceRequest
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
-FETCH_WAIT_MS = 30_000
+FETCH_WAIT_MS = 45_000  # beyond the default --request-timeout, so that the two do not race
 SETTLED_S = 0.5  # by then the fetch is waiting, which cannot be observed
 
 

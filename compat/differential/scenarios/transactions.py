@@ -49,7 +49,6 @@ APIS = (
     AddOffsetsToTxnRequest,
     EndTxnRequest,
     TxnOffsetCommitRequest,
-    DescribeTransactionsRequest,
 )
 
 
@@ -257,7 +256,7 @@ def markers(peer: Peer) -> None:
             peer.probe(v + step, WriteTxnMarkersRequest(markers=found), version)
 
 
-@scenario(*APIS, ListTransactionsRequest)
+@scenario(*APIS, ListTransactionsRequest, DescribeTransactionsRequest)
 def listed(peer: Peer) -> None:
     """List and describe the scenario's own transactions, filtered by producer id."""
     await_transactions(peer)

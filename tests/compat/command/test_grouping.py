@@ -7,6 +7,7 @@ import pytest
 from kbroker.compat.differential.peer import Entry
 from kbroker.compat.reports.document import document_of
 from kbroker.compat.reports.page import as_html
+from kbroker.compat.reports.results import BROKER_FAILS
 from kbroker.compat.reports.text import as_summary
 
 from .runs import differing, error, failed, findings, run_of
@@ -75,9 +76,9 @@ def test_tests_of_any_module_that_stop_at_the_same_request_are_one_cause(last):
 def test_a_cause_shows_the_earlier_writes_to_its_topic_and_no_others():
     def made(topic, policy):
         request = {"name": topic, "configs": [{"name": "cleanup.policy", "value": policy}]}
-        return Entry(topic, "CreateTopics", 7, request, {"error_code": "NONE"})
+        return Entry("preparation", "CreateTopics", 7, request, {"error_code": "NONE"})
 
-    first, read = [made("a", "compact"), made("b", "delete")], on("a", READ)
+    first, read = [made("b", "delete"), made("a", "compact")], on("a", READ)
     checks = judged([*first, read], [*first, answered(read, high_watermark=0)])
     document = document_of(run_of(*checks), None)
     for text in (as_summary(document), as_html(document)):
@@ -96,6 +97,40 @@ def test_a_cause_names_the_clients_that_send_its_version_to_this_broker(newest, 
 def test_a_cause_names_the_clients_whose_tests_fail():
     tests = (failed(name=f"clients.a/test_b[{one}]") for one in ("aiokafka", "librdkafka"))
     assert [one["failing_clients"] for one in findings(*tests)] == [["aiokafka", "librdkafka"]]
+
+
+def with_difference(check, **changes):
+    return replace(check, differences=[replace(check.differences[0], **changes)])
+
+
+def test_a_write_that_risks_data_is_not_hidden_behind_an_earlier_difference():
+    refused = error("NONE", "INVALID_RECORD")
+    later = error("INVALID_PRODUCER_EPOCH", "NONE", step="two", after=refused.differences[0].label)
+    assert [one["severity"] for one in findings(refused, later)] == ["risks data", "breaks clients"]
+
+
+def test_declining_fetch_sessions_is_one_detail():
+    declined = differing({"session_id": "session-1"}, {"session_id": 0}, api="Fetch")
+    later = error("INVALID_FETCH_SESSION_EPOCH", "NONE", api="Fetch", step="two")
+    found = findings(declined, with_difference(later, request={"session_epoch": 5}))
+    assert [(one["severity"], one["count"]) for one in found] == [("detail", 2)]
+
+
+def test_the_codes_of_one_missing_check_are_one_cause_for_each_api():
+    codes, apis = ("UNKNOWN_MEMBER_ID", "ILLEGAL_GENERATION"), ("OffsetCommit", "TxnOffsetCommit")
+    assert counts(*(error(c, "NONE", api=api, step=c) for c in codes for api in apis)) == [2, 2]
+
+
+def test_a_test_joins_the_steps_that_miss_the_error_which_it_expects():
+    test = failed(api="Produce", mismatches=("MESSAGE_TOO_LARGE -> CORRUPT_MESSAGE",))
+    assert counts(error("MESSAGE_TOO_LARGE", "NONE"), test) == [2]
+
+
+@pytest.mark.parametrize(("acks", "rank"), [(1, "breaks clients"), (2, "detail")])
+def test_a_crash_comes_first_and_breaks_clients_only_if_one_sends_its_request(acks, rank):
+    crash = failed(BROKER_FAILS, "a.b/Produce/v9", api="Produce", request={"acks": acks})
+    first, _ = findings(error("CORRUPT_MESSAGE", "NONE"), with_difference(crash, step="one"))
+    assert ("crashes" in first["title"], first["severity"]) == (True, rank)
 
 
 def test_serving_forbidden_requests_is_one_cause_that_risks_data():

@@ -221,6 +221,17 @@ def test_a_member_id_need_not_end_in_a_uuid():
     assert outcomes(judged(steps(uuid, uuid), steps(one, other))) == [DIFFERENT]
 
 
+def test_a_member_id_need_not_start_with_the_client_id():
+    def joined(start, leader="a"):
+        own, leader = (start + "-".join(c * n for n in (8, 4, 4, 4, 12)) for c in ("a", leader))
+        members = [{"member_id": own, "group_instance_id": None}]
+        response = {"member_id": own, "leader": leader, "members": members}
+        return [Entry("joins", "JoinGroup", 9, {}, response)]
+
+    assert outcomes(judged(joined("client-"), joined(""))) == [EQUAL]
+    assert outcomes(judged(joined("client-"), joined("", leader="b"))) == [DIFFERENT]
+
+
 def test_a_difference_names_the_write_at_which_the_states_parted():
     ours = [answered(WRITE, error_code="INVALID_RECORD"), answered(READ, high_watermark=0)]
     write, read = judged([WRITE, READ], ours)

@@ -23,24 +23,41 @@ def test_only_a_missing_version_makes_an_earlier_release_count():
     assert earlier_releases(reference, NEW) == earlier_releases(find_release("3.9"), OLD) == []
 
 
-@pytest.mark.parametrize(("served", "outcome"), [(OLD, "not supported"), (NEW, "different")])
-def test_a_rule_is_required_from_the_version_that_came_with_it(served, outcome):
-    check = differing("behaviour.a/test_min_isr_exceeds", Difference(step="", failure="no"))
-    assert doubts(served=served).reconsidered(check).outcome == outcome
+@pytest.mark.parametrize(
+    ("newest", "code", "outcome"),
+    [
+        (9, "NOT_ENOUGH_REPLICAS", "not supported"),
+        (10, "NOT_ENOUGH_REPLICAS", "different"),
+        (9, "UNKNOWN_SERVER_ERROR", "different"),
+    ],
+)
+def test_a_rule_is_required_from_the_version_that_came_with_it(newest, code, outcome):
+    refused = Difference(step="", failure="no", fields=(Field("", "NONE", code),))
+    check = differing("behaviour.a/test_min_isr_exceeds", refused)
+    assert doubts(served={ApiKey.PRODUCE: range(newest + 1)}).reconsidered(check).outcome == outcome
+
+
+def test_no_rule_excuses_a_closed_connection():
+    closed = Difference(step="v3 not added", actual="closed", fields=(Field("", {}, "closed"),))
+    check = differing("a.b/Produce/v3", closed)
+    assert doubts(served=OLD).reconsidered(check).outcome == "different"
 
 
 @pytest.mark.parametrize(
-    ("served", "settings", "outcome"),
+    ("served", "name", "settings", "outcome"),
     [
-        (OLD, {}, "not supported"),
-        (OLD, {"compression.zstd.level": "3"}, "different"),
-        (NEW, {}, "different"),
+        (OLD, "compression.zstd.level", {}, "not supported"),
+        (OLD, "min.insync.replicas", {}, "different"),
+        (OLD, "compression.zstd.level", {"compression.zstd.level": "3"}, "different"),
+        (NEW, "compression.zstd.level", {}, "different"),
     ],
 )
-def test_an_older_broker_may_refuse_a_config_that_it_does_not_describe(served, settings, outcome):
+def test_an_older_broker_may_refuse_a_newer_config_that_it_does_not_describe(
+    served, name, settings, outcome
+):
     refused = Difference(
         step="a",
-        request={"configs": [{"name": "compression.zstd.level"}]},
+        request={"configs": [{"name": name}]},
         fields=(Field("error_code", "NONE", "INVALID_CONFIG"),),
     )
     check = differing("a.b/CreateTopics/v7", refused)

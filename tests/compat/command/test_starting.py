@@ -36,6 +36,7 @@ def is_listening(port):
 
 def test_a_crash_is_one_cause_with_its_request_and_the_run_goes_on(broker, proxy, tmp_path):
     names = names_on(broker)
+    proxy = f"mkdir {{data}}/lock && {proxy}"  # each new process gets an empty directory
     ended = compat(tmp_path, "", "--start", proxy, *BOTH, "--write-baseline=known.toml")
     assert (ended.status, ended.different, ended.outcomes()[OTHER][0]) == (1, [FATAL], "equal")
     (finding,) = ended.report["findings"]
