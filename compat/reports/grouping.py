@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from kbroker.compat.compare import ABSENT
+from kbroker.compat.compare import ABSENT, SILENT
 
 from .circumstances import error_codes, leaves
 from .impact import Cause, Severity, is_error, leaf
@@ -40,6 +40,7 @@ OF_THE_LOG = re.compile(r"offset$|watermark|^records")  # any other write to the
 UNSPECIFIC = re.compile(r"(?i)assert|time[ d_]*out|^Failed|IndexError")
 SUCCESSES = {"NONE", "MEMBER_ID_REQUIRED"}
 ALREADY_DONE = {"TOPIC_ALREADY_EXISTS", "INVALID_PARTITIONS"}
+IN_ALL_APIS = ("an entry named twice", "extreme values", "a malformed frame")
 KAFKA_FAILS = "Requests on which Apache Kafka fails internally get another response"
 
 
@@ -137,6 +138,8 @@ def _first_key(one: Symptom) -> str:
         expected, actual = (OLDER_CODES.get(code, code) for code in one.codes)
         if expected in VAGUE and actual == "NONE":  # Kafka's message tells the rules apart
             words = re.findall(r"\b[A-Za-z]+\b", one.message)[:3]
+            if expected == "INVALID_REQUEST" and not words:
+                return f"{api} {one.codes}"
             return f"{one.codes} {one.odd or words or (api, one.scenario)}"
         is_shared = expected in SHARED_RULES or {"NONE", *VAGUE}.isdisjoint(one.codes)
         return f"{'' if is_shared else api} {expected, actual}"
@@ -229,9 +232,7 @@ def _depends_on_state(one: Symptom) -> bool:
 
 def _join_odd_requests(symptoms: Sequence[Symptom]) -> None:
     """Join all that goes otherwise for one kind of request that no client sends."""
-    failing = {
-        s for s in symptoms if error_codes(s.difference.expected) == {"UNKNOWN_SERVER_ERROR"}
-    }
+    failing = set(filter(_fails_on_kafka, symptoms))
     ordinary = Counter(one.key for one in symptoms if not (one.odd or one in failing))
     odd = Counter(one.key for one in symptoms if one.odd)
     for one in symptoms:
@@ -240,7 +241,15 @@ def _join_odd_requests(symptoms: Sequence[Symptom]) -> None:
         if one in failing:
             one.key = one.heading = KAFKA_FAILS
         elif one.odd and ordinary[one.key] < (odd[one.key] if _is_of_entries(one) else 1):
-            one.key = one.heading = f"Requests with {one.odd} are handled otherwise"
+            is_general = one.odd in IN_ALL_APIS or not one.difference.api
+            which = "Requests" if is_general else f"{one.difference.api}: requests"
+            one.key = one.heading = f"{which} with {one.odd} are handled otherwise"
+
+
+def _fails_on_kafka(one: Symptom) -> bool:
+    expected = one.difference.expected
+    codes = set(one.codes[:1]) or error_codes(expected)
+    return codes == {"UNKNOWN_SERVER_ERROR"} or (expected == SILENT and bool(one.odd))
 
 
 def _is_of_entries(one: Symptom) -> bool:

@@ -133,6 +133,11 @@ def test_a_crash_comes_first_and_breaks_clients_only_if_one_sends_its_request(ac
     assert ("crashes" in first["title"], first["severity"]) == (True, rank)
 
 
+def test_one_kind_of_odd_request_is_a_cause_for_each_api():
+    wrong = [error("NONE", code, api=api) for api in ("Fetch", "Produce") for code in "AB"]
+    assert counts(*(with_difference(one, request={"partition": -1}) for one in wrong)) == [2, 2]
+
+
 def test_serving_forbidden_requests_is_one_cause_that_risks_data():
     codes = "TOPIC_AUTHORIZATION_FAILED", "NONE"
     found = findings(*(error(*codes, name="rights.a", api=api) for api in ("Fetch", "Metadata")))
