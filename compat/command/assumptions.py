@@ -59,6 +59,10 @@ SEE_OTHER_BROKERS = (
     r"|^behaviour\.cluster|describes_the_cluster|every_find_coordinator|outside_its_bounds"
     r"|invalid_admin_requests"
 )
+# Kafka verifies concurrent transactional writes together, and the version of the first selects the
+# error of all. A behaviour test retries, and so can tell the two apart.
+VERIFIED = ("Produce", "TxnOffsetCommit")
+UNVERIFIED_CODES = {"INVALID_TXN_STATE", "TRANSACTION_ABORTABLE"}
 MISROUTED = re.compile(r"NOT_COORDINATOR|NOT_LEADER_OR_FOLLOWER")
 SEE_THE_SHARE_TOPIC = r"^metadata\.by_name/Metadata .*__share_grou"
 SEE_THE_NODE_ID = r"/DescribeConfigs .*resource (4|8) "
@@ -151,6 +155,10 @@ class Doubts:
                 found = found or "the login lacks rights: the broker lists fewer operations"
             if one.fields and all(map(self._is_the_node_id_by_chance, one.fields)):
                 found = found or "needs a broker with node id 1"
+            if one.api in VERIFIED and any(
+                {str(f.expected), str(f.actual)} == UNVERIFIED_CODES for f in one.fields
+            ):
+                found = found or "on Kafka, a concurrent request can decide between these errors"
             if len(self._node_ids) > 1 and MISROUTED.search(one.failure):
                 found = found or ONE_BROKER
             if found:

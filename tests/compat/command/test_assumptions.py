@@ -311,3 +311,12 @@ def test_a_broker_is_not_blamed_for_having_the_topic_of_share_groups(step, outco
 )
 def test_with_the_old_coordinator_tests_that_delete_topics_start_last(release, module, is_early):
     assert starts_early(f"{module}/test_a", release) is is_early
+
+
+@pytest.mark.parametrize(
+    ("code", "outcome"), [("TRANSACTION_ABORTABLE", "not judged"), ("NONE", "different")]
+)
+def test_a_write_outside_its_transaction_may_get_the_error_of_another_version(code, outcome):
+    fields = (Field("error_code", "INVALID_TXN_STATE", code),)
+    check = differing("a.b/Produce/v8", Difference(step="a", api="Produce", fields=fields))
+    assert doubts().reconsidered(check).outcome == outcome
