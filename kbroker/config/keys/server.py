@@ -178,7 +178,7 @@ class ServerKeys(Keyed):
         LONG,
         -1,
         doc="While requests being received, decoded or appended hold this many bytes, no other "
-        "request is read; 0 or less means no limit.",
+        "is read; 0 or less means no limit.",
     )
     queued_max_requests = Key(
         "queued.max.requests",

@@ -1,5 +1,7 @@
 """How the hub sends a call to one agent or to several, and what happens if none responds."""
 
+from contextlib import nullcontext
+
 import pytest
 import trio
 
@@ -15,6 +17,7 @@ class Echo:
     """Stands in for an agent, with the real agent's dispatch."""
 
     handle = Agent.handle
+    _noting_events = nullcontext
 
     def __init__(self, seconds=0):
         self.seconds = seconds
