@@ -234,12 +234,12 @@ VERDICTS = {
     },
     # Baseline runs that fail
     "baseline-exits-at-start": {"calm": ["error command-failed"]},
-    "baseline-no-results": {"calm": ["error command-failed"]},
-    "baseline-results-differ": {"calm": ["error lost"]},
+    "baseline-no-results": {"calm": ["error command-failed: commits-without-results"]},
+    "baseline-results-differ": {"calm": ["error lost: drops-records"]},
     "baseline-buffer-reused": {"calm": ["error lost", "error repeated"]},
     "baseline-three-threads": {"calm": ["error repeated"]},
-    "baseline-skips-polls": {"calm": ["error lost"]},
-    "baseline-declines-at-random": {"calm": ["error command-failed"]},
+    "baseline-skips-polls": {"calm": ["error lost: drops-records"]},
+    "baseline-declines-at-random": {"calm": ["error command-failed: outcomes-vary"]},
     "baseline-key-missing": {"calm": ["error reordered: no-key"]},
     "baseline-audit-exits-at-start": {"calm": ["error command-failed in audit"]},
     # The checker only warns, since a group that never commits may start over on purpose.

@@ -1,6 +1,7 @@
 """The terminal shows what the user must act on, and the files of a report have the rest."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -105,6 +106,29 @@ def test_the_report_of_a_failed_baseline_run_names_the_harm_and_its_evidence(nam
 def test_a_loss_in_one_baseline_round_breaks_the_promise_unless_it_is_meant(name, may_be_meant):
     line = promise_lines(report_of(name))[0]
     assert (line.state, "by design" in line.text) == ("BROKEN", may_be_meant)
+
+
+def test_a_loss_in_the_baseline_run_claims_no_wait_since_a_rerun_has_waited():
+    recording = load("baseline-skips-polls")
+    for at, each in enumerate(rounds := recording.baseline.rounds):
+        observed = replace(each.observed, ended_s=each.observed.ended_s + 1)
+        rounds[at] = replace(each, observed=observed)
+    assert replay(recording).baseline.errors[0].story[-1].text == "no result came"
+
+
+def test_a_filter_passes_even_with_fail_on_warning_but_only_for_the_records_with_a_result():
+    recording = load("feed-fixed").with_options(fail_on="warning")
+    pages = [each.page for each in recording.baseline.rounds]
+    pages += [page for _, start in recording.starts for page in start.ledger.pages.values()]
+    for page in pages:
+        dropped = b"%d" % (recording.baseline.ids.round_of(page.copy.number) + 1)
+        for outputs in (page.records, *page.history.values()):
+            outputs[:] = [each for each in outputs if dropped not in each.value]
+    report = replay(recording).report()
+    check_summary(report)
+    assert not report.has_failed
+    assert "input records had no result: number 1." in brief(report)
+    assert promise_lines(report)[0].text == "held for the records with a result in the baseline run"
 
 
 def test_copies_in_the_baseline_run_are_a_warning_unless_exactly_once_is_expected():

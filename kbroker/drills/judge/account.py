@@ -61,7 +61,7 @@ EXPLANATIONS: Final[dict[str, str]] = {
     "exactly-once.",
     HIDDEN: "another bug or warning hides what became of them. Fix that one first.",
     Exemption.INVARIANT: "--invariant allows results to differ. Let its command check them.",
-    Exemption.FEED: f"the service did not accept them from --feed. {NO_ACTION}",
+    Exemption.FEED: "--feed failed for them. Let --invariant check any unusual results they have.",
     Exemption.SET_ASIDE: "they went to a dead-letter topic, or a share group gave up on them. "
     "If they should have a result, find out why the service failed on them.",
 }

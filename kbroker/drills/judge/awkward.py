@@ -58,6 +58,7 @@ class _Sent(NamedTuple):
     page: Page
     control: Page
     renderings: list[Rendering]
+    is_rejected: bool  # it has no result in any of those outputs
 
 
 def garbled_in(awkward: Sequence[Page]) -> list[Case]:
@@ -79,7 +80,7 @@ def garbled_in(awkward: Sequence[Page]) -> list[Case]:
 def uncompared_in(observed: Observations, awkward: Sequence[Page]) -> list[str]:
     """Return a line for the report's "Not checked" list if the service rejected unusual texts."""
     sent = [*_sent_in(awkward)]
-    rejected = [each for each in sent if not _usual_results(each)]
+    rejected = [each for each in sent if each.is_rejected]
     if not rejected or observed.end != "finished":
         return []
     share = f"{len(rejected)} of {count_text(len(sent), 'record')}"
@@ -112,12 +113,8 @@ def _sent_in(awkward: Sequence[Page]) -> Iterator[_Sent]:
     for page, (place, characters) in pages:
         if page is not (control := controls[place]):
             sources = {each.source for each in control.outputs}
-            yield _Sent(characters, page, control, renderings_on(page, sources))
-
-
-def _usual_results(sent: _Sent) -> list[Output]:
-    sources = {each.source for each in sent.control.outputs}
-    return [each for each in sent.page.outputs if each.source in sources]
+            is_rejected = sources.isdisjoint(each.source for each in page.outputs)
+            yield _Sent(characters, page, control, renderings_on(page, sources), is_rejected)
 
 
 def _harms_of(sent: _Sent) -> Iterator[_Harm]:

@@ -48,7 +48,7 @@ class BaselineRound:
         ledger, observed = Ledger(None), self.observed
         ledger.open_page(self.page)
         steps = {name: self.steps.get(name, Steps()) for name in observed.services}
-        return Start(rounds=[observed], ledger=ledger, steps=steps, observed_s=observed.ended_s)
+        return Start(rounds=[observed], ledger=ledger, steps=steps)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -86,4 +86,4 @@ class Start:
     steps: Mapping[str, Steps]  # by the name of the service
     outside: Steps = field(default_factory=Steps)  # the requests of the user's scripts in a system
     read_topics: Collection[str] = ()  # the topics that any service reads
-    observed_s: float = 0.0  # when the drill stopped waiting for results
+    observed_s: float = 0.0  # when the drill stopped waiting for results; 0 if a rerun waits

@@ -11,6 +11,7 @@ from kbroker.common.text import count_text
 from kbroker.drills.bug_grouping import harm_of, setup_problem
 from kbroker.drills.judge.account import PROMISES
 from kbroker.drills.judge.baseline.harms import DROPS
+from kbroker.drills.judge.grade.levels import NO_RESULT
 from kbroker.drills.old_words import BASELINE, DUPLICATED
 from kbroker.drills.report_types import Harm, PromiseName
 from kbroker.drills.wording import OWN_RULES, errors_in, names_text
@@ -72,7 +73,7 @@ def _of_service(report: DrillReport) -> list[PromiseLine]:
         else _unbroken(report, name, warnings.get(name, []), accepted.get(name, []))
         for name in promises_in(report)
     ]
-    if any(each.cause == DROPS for each in findings):
+    if any(each.id == DROPS for each in findings):
         lines[0] = _line("at-least-once", "BROKEN", ", unless the service drops records by design")
     if OTHER_CHECKS in bugs:
         lines.append(_broken(OTHER_CHECKS, bugs[OTHER_CHECKS]))
@@ -119,6 +120,8 @@ def _unbroken(
         return _line(name, _held(report), ", except for harm that no rerun has confirmed")
     if counts is None or not counts.held or counts.is_unverified:
         return _line(name, "not checked", detail="its results could not be compared")
+    if any(each.rule == NO_RESULT for drill in report.drills for each in drill.findings):
+        return _line(name, _held(report), " for the records with a result in the baseline run")
     return _line(name, _held(report), detail=_MEANINGS[name])
 
 

@@ -16,7 +16,7 @@ import trio
 
 from kbroker.drills.faults.moments import Link, Phase
 from kbroker.drills.faults.profile import TIMER_S, Profile
-from kbroker.drills.judge.baseline.failures import JOINS_LATE, OTHER_OUTCOMES, lacks_results
+from kbroker.drills.judge.baseline.failures import JOINS_LATE, MAY_BE_LATE, OTHER_OUTCOMES
 from kbroker.drills.judge.baseline.run import failed_round, judge_baseline
 from kbroker.drills.judge.inputs import BaselineRound, BaselineRun
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, baseline_end
@@ -80,14 +80,15 @@ async def baseline_run(options: Options, template: Template) -> tuple[Verdict, S
     worklog.begin(None, "making the baseline run")
     async with worklog.telling(options.on_long_work):
         baseline = await _attempt(system, usage)
-        if any(each.cause == JOINS_LATE for each in baseline.verdict.errors):
+        if any(each.id == JOINS_LATE for each in baseline.verdict.errors):
             # A consumer joined too late for the input. Try again, and wait for its partitions.
             seen = baseline.system.profile
             services = {name: Profile(awaited=e.awaited) for name, e in seen.services.items()}
             profile = Profile(awaited=seen.awaited, services=services)
             system = replace(system, profile=profile)
             baseline = await _attempt(system, usage)
-        if any(map(lacks_results, baseline.verdict.errors)) and await _are_results_late(baseline):
+        may_be_late = any(e.rule == "lost" or e.id in MAY_BE_LATE for e in baseline.verdict.errors)
+        if may_be_late and await _are_results_late(baseline):
             baseline = await _attempt(replace(system, has_late_results=True), usage)
     verdict, system = baseline.verdict, baseline.system
     if usage is not None and not verdict.errors:
@@ -189,7 +190,7 @@ async def _on_two_starts(
     if failed := failed_round(system.options, _observed(live, [first])):
         return _Attempt(failed, live.system, [first])
     compared = [judge_baseline(system.options, _observed(live, [e, first]))[0] for e in earlier]
-    if compared and all(any(e.cause == OTHER_OUTCOMES for e in each.errors) for each in compared):
+    if compared and all(any(e.id == OTHER_OUTCOMES for e in each.errors) for each in compared):
         return _Attempt(compared[0], live.system, [earlier[0], first])
     async with start_system(live.system) as live:
         (second,) = await _stop(live, [await _in_portions(live, first)])

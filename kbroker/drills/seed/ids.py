@@ -91,8 +91,7 @@ class Ids:
         return {each.number for each in self._find(content)} if self._count else set()
 
     def numbers_in(self, content: bytes | None, copy: int) -> set[int]:
-        found = (each.number for each in self._find(content or b""))
-        return {each for each in found if self._copy_of(each) == copy}
+        return {each for each in self.issued_in(content or b"") if self._copy_of(each) == copy}
 
     def translate(self, content: bytes, source: int, target: int) -> bytes:
         """Return `content` with the ids of one copy of the test input changed to those of another.

@@ -93,7 +93,8 @@ class Template:
         self._size = sum(len([*records_of(seed.records[each])]) for each in self.topics)
         self.record_count = sum(len(visible(seed.records[each])) for each in self.topics)
         self.ids = Ids(random.SystemRandom().randrange(FIRST_MIN, FIRST_MAX), self._size)
-        self.compacted = {each.name for each in seed.topics if is_compacted(each.configs)}
+        policies = {each.name: each.configs.get("cleanup.policy", "") for each in seed.topics}
+        self.compacted = {name for name, policy in policies.items() if "compact" in policy}
         self._now_ms = time.time_ns() // 1_000_000
 
     @property
@@ -211,10 +212,6 @@ def ordered_keys(inputs: Iterable[Input]) -> set[bytes | None]:
         places.pop(None, None)
     # A key that is in two topics is ordered in each of them.
     return {key for key, found in places.items() if len(found) == len({t for t, _ in found})}
-
-
-def is_compacted(configs: Mapping[str, str]) -> bool:
-    return "compact" in configs.get("cleanup.policy", "")
 
 
 def _input_topics(seed: Seed, wanted: Sequence[str]) -> list[str]:

@@ -189,12 +189,11 @@ class Traces:
             return
         if page.is_aborted:  # it has no records that a consumer should see
             yield Subject(is_aborted=True)
-            return
-        if (position := self._expected_results.owner_in(page, output)) is not None:
+        elif (position := self._expected_results.owner_in(page, output)) is not None:
             yield self._subject(page, position, output)
-            return
-        for position in _with_key_of(page, output):
-            yield self._subject(page, position, None)._replace(is_exact=False)
+        else:
+            for position in _with_key_of(page, output):
+                yield self._subject(page, position, None)._replace(is_exact=False)
 
     def _subject(self, page: Page, position: int, output: Output | None) -> Subject:
         ids, words = self._expected_results.marks_in(page, position)

@@ -115,9 +115,8 @@ def unverifiable(
     """Yield an error for each guarantee that the user demands but the drill cannot check."""
     # In a table a duplicate is harmless in itself. It matters, and shows, if it changes a last
     # value.
-    tables = reference.expected_results.sources.intersection(
-        reference.expected_results.expected.tables
-    )
+    expected_results = reference.expected_results
+    tables = expected_results.sources.intersection(expected_results.expected.tables)
     hides_duplicates = unnoticed["duplicate"] - (tables - unnoticed["changed value"])
     for promise, places, service in _stated(options, reference):
         if promise == "ordered" and unnoticed["swap"].issuperset(places):

@@ -21,6 +21,7 @@ from kbroker.drills.judge.explain.findings import RESULTS_MAX, results_failed, s
 from kbroker.drills.judge.explain.invariant import violation_finding
 from kbroker.drills.own_findings import command_error, own_finding, setup_error
 
+from .harms import CANNOT_JUDGE
 from .services import absent_service, exit_finding, failed_start
 
 if TYPE_CHECKING:
@@ -34,13 +35,12 @@ if TYPE_CHECKING:
     from kbroker.drills.options import Options
     from kbroker.drills.report_types import DrillFinding
 
-OTHER_OUTCOMES: Final = "The outcome of a record depends on chance, on timing or on the run before."
-JOINS_LATE: Final = "A consumer starts at the latest offset, and joins after the input has begun."
-_NO_RESULT: Final = "Records are read and committed, but have no result."
-_BY_TIMING: Final = (
-    "The results depend on timing, as batches and windows do, or on the run before. Or the service "
-    "loses or duplicates records without any fault."
-)
+# The ids of the errors after which the baseline run decides whether to try again.
+OTHER_OUTCOMES: Final = "outcomes-vary"
+JOINS_LATE: Final = "joins-late"
+_NO_RESULT: Final = "commits-without-results"
+_BY_TIMING: Final = "results-vary"
+MAY_BE_LATE: Final = (_NO_RESULT, _BY_TIMING)  # late results would explain these, like any loss
 _LATE_FIX: Final = "If results are only late, raise --patience"
 _SETUP_FIX: Final = "make sure that --setup removes the results and the state of the run before"
 # How a shell and the usual interpreters say that a command has not run at all.
@@ -75,11 +75,6 @@ def baseline_failure(options: Options, baseline: BaselineRound, topic: str) -> D
     return replace(found, service=observed.target) if found and is_own else found
 
 
-def lacks_results(error: DrillFinding) -> bool:
-    """Return True if results that are merely late would explain an error of the baseline run."""
-    return error.rule == "lost" or error.headline == _NO_RESULT or error.cause == _BY_TIMING
-
-
 def _with_slowest_as_target(observed: Observations) -> Observations:
     """Return `observed` with the first lagging service as its `target`, which gets the blame."""
     late = (name for name, each in observed.services.items() if not each.has_caught_up)
@@ -97,9 +92,10 @@ def _own_failure(options: Options, baseline: BaselineRound, topic: str) -> Drill
         return command_error(
             f"The service began to read {', '.join(baseline.skipped_topics)} at its end, and so "
             "skipped records that were written before.",
-            JOINS_LATE,
+            "A consumer starts at the latest offset, and joins after the input has begun.",
             "start that consumer before the service takes input or at the earliest offset, or "
             "raise --patience",
+            id=JOINS_LATE,
         )
     is_done = observed.end == "finished" or (observed.end == "exits" and observed.is_consumed)
     if not is_done and observed.is_consumed and baseline.is_writing:
@@ -122,9 +118,8 @@ def _own_failure(options: Options, baseline: BaselineRound, topic: str) -> Drill
     sources = {each.source for each in baseline.outputs}
     for each in options.services:
         if each.results is not None and lines_of(each.name) not in sources:
-            return replace(
-                _no_result(options, baseline, topic, has_command=True), service=each.name
-            )
+            found = _no_result(options, baseline, topic, has_command=True)
+            return replace(found, service=each.name)
     if not sources:
         return _no_result(options, baseline, topic, has_command=False)
     return _unknown_field(options.identify, baseline.outputs)
@@ -193,7 +188,10 @@ def baseline_difference(
         [each for each in expected.judged(of_round) if each.source in sources]
         for of_round in (expected.outputs, outputs)
     )
-    listed = [str(each) for each in odd[:RESULTS_MAX]]
+    owners = {*map(expected_results.owner, outputs)}
+    usual_owners = {position for position, _ in expected_results.expected_places}
+    are_of_same_records = owners == usual_owners and None not in owners
+    error_id = ""
     varying = next(find_varying(ones, others, expected.identify), None)
     if second.lines_before and any(map(is_of_lines, sources)) and varying is None:
         how = f", and {_lines_before(second)}"
@@ -205,32 +203,29 @@ def baseline_difference(
             "put {{id}} into the seed where it reaches the results, or name another field with "
             "--identify"
         )
-    elif not expected_results.may_differ and _has_other_outcomes(expected_results, second):
+    elif difference.missing and are_of_same_records and not expected_results.may_differ:
         how = f": each record has a result in both, but some have another one, such as {odd[0]}"
-        cause = OTHER_OUTCOMES
+        error_id = OTHER_OUTCOMES
+        cause = "The outcome of a record depends on chance, on timing or on the run before."
         fix = (
             "if a record may rightly have another outcome, state what must always hold with "
             f"--invariant. Otherwise {_SETUP_FIX}"
         )
     else:
         how = f": {len(ones)} with the seed written at once, and {len(others)} with it in portions"
-        cause = _BY_TIMING
+        error_id = _BY_TIMING
+        cause = (
+            "The results depend on timing, as batches and windows do, or on the run before. Or the "
+            f"service loses or duplicates records without any fault. {CANNOT_JUDGE}"
+        )
         fix = (
-            "if it merges records into batches or counts, check their sum with --invariant "
-            "'test $(SUM) -ge $(kbroker consume INPUT --until-end | wc -l)', where the command SUM "
-            "adds up the counts in its results. If each result replaces the one before of its key, "
+            "if it merges records, list their ids in each result, and check with --invariant that "
+            "no id of the input is missing. If each result replaces the one before of its key, "
             f"give its topic cleanup.policy=compact in the seed. Otherwise {_SETUP_FIX}"
         )
     headline = "Two baseline runs had different results"
     found = command_error(f"{headline}{how}.", cause, fix, headline=f"{headline}.")
-    return replace(found, results=listed, count=len(odd))
-
-
-def _has_other_outcomes(expected_results: ExpectedResults, second: BaselineRound) -> bool:
-    """Return True if the same inputs have results in both runs without faults, but some differ."""
-    owners = {expected_results.owner_in(second.page, each) for each in second.outputs}
-    same = owners == {position for position, _ in expected_results.expected_places}
-    return same and None not in owners and bool(expected_results.compare(second.page).missing)
+    return replace(found, id=error_id, results=[*map(str, odd[:RESULTS_MAX])], count=len(odd))
 
 
 def _has_harm(expected_results: ExpectedResults, page: Page) -> bool:
@@ -271,7 +266,8 @@ def _no_result(
     took = f"read {topic}" if options.feed is None else "acknowledged its input"
     failure = command_error
     if baseline.is_committed and options.feed is None:
-        failure = partial(command_error, headline=_NO_RESULT)
+        headline = "Records are read and committed, but have no result."
+        failure = partial(command_error, headline=headline, id=_NO_RESULT)
         took = (
             f"read and committed {count_text(len(baseline.page.copy.records), 'record')} of {topic}"
         )

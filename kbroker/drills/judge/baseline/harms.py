@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 from math import gcd
 from typing import TYPE_CHECKING, Final
 
@@ -12,7 +13,10 @@ from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.judge.explain.findings import explain, with_cause
 from kbroker.drills.judge.grade.cases import Case, Kind, graded
 from kbroker.drills.judge.grade.facts import Fact
+from kbroker.drills.judge.grade.levels import NO_RESULT
+from kbroker.drills.own_findings import own_finding
 from kbroker.drills.round_verdicts import Verdict
+from kbroker.drills.wording import names_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -23,17 +27,15 @@ if TYPE_CHECKING:
     from kbroker.drills.options import Options
     from kbroker.drills.report_types import DrillFinding
 
-DROPS: Final = (
-    "The two baseline rounds differ: committed records have a result in only one. That is a loss, "
-    "unless the service drops them by design, as a sampler, a rate limiter or a debouncer does."
-)
+NUMBERS_MAX: Final = 30
+CANNOT_JUDGE: Final = "Drills cannot judge samplers, rate limiters or windowed counts without ids."
+DROPS: Final = "drops-records"  # the id of a loss that may be by design
 # Each is a cause and its fix.
 _SKIPS: Final = (
-    DROPS,
+    "The two baseline rounds differ: committed records have a result in only one. That is a loss, "
+    f"unless the service drops them by design. {CANNOT_JUDGE}",
     "handle every polled record before its commit. If results are only late, raise --patience. If "
-    "only the last one of each key counts, give its topic cleanup.policy=compact in the seed. If "
-    "other drops are meant, --ignore that topic, and let --results print what must not vary, such "
-    "as the keys that have a result",
+    "only the last one of each key counts, give its topic cleanup.policy=compact in the seed",
 )
 _OVERWRITES: Final = (
     "One record's result takes the place of another's, as when a buffer is reused before its "
@@ -69,9 +71,19 @@ def losses(options: Options, run: BaselineRun, reference: Reference) -> Verdict 
                 missing=expected_results.as_in(one.page, lost),
                 duplicated=expected_results.as_in(one.page, duplicated),
             )
-            why = _OVERWRITES if duplicated else _SKIPS
-            return Verdict(one.observed, [*_findings(options, reference, one, harm, why)])
+            why, name = (_OVERWRITES, "") if duplicated else (_SKIPS, DROPS)
+            found = _findings(options, reference, one, harm)
+            return Verdict(one.observed, [replace(with_cause(e, *why), id=name) for e in found])
     return None
+
+
+def unaccounted(expected_results: ExpectedResults) -> Iterator[DrillFinding]:
+    """Yield a warning if some input records appear in no result even without faults."""
+    if numbers := [str(at + 1) for at in expected_results.without_results()]:
+        share = f"{len(numbers)} of {len(expected_results.copy.records)} input records"
+        message = f"{share} had no result: number {names_text(numbers, NUMBERS_MAX)}."
+        cause = f"The service loses them, unless it is meant to filter them out. {CANNOT_JUDGE}"
+        yield own_finding(NO_RESULT, message, level="warning", cause=cause)
 
 
 def duplicates(options: Options, run: BaselineRun, reference: Reference) -> list[DrillFinding]:
@@ -80,7 +92,7 @@ def duplicates(options: Options, run: BaselineRun, reference: Reference) -> list
     The two runs without faults must already be known to have equal results.
     """
     harm = Differences(duplicated=[*_copies(reference.expected_results, run)])
-    return [*_findings(options, reference, run.rounds[0], harm, _MULTIPLIES)]
+    return [with_cause(e, *_MULTIPLIES) for e in _findings(options, reference, run.rounds[0], harm)]
 
 
 def _copies(expected_results: ExpectedResults, run: BaselineRun) -> Iterator[Output]:
@@ -107,19 +119,12 @@ def _copies(expected_results: ExpectedResults, run: BaselineRun) -> Iterator[Out
 
 
 def _findings(
-    options: Options,
-    reference: Reference,
-    baseline: BaselineRound,
-    harm: Differences,
-    why: tuple[str, str],
+    options: Options, reference: Reference, baseline: BaselineRound, harm: Differences
 ) -> Iterator[DrillFinding]:
-    """Yield findings for the losses or duplicates (`harm`) of a run without faults.
-
-    `why` is the cause and the fix that each finding states.
-    """
+    """Yield findings for the losses or duplicates (`harm`) of a run without faults."""
     for part in Blame(options, reference, baseline.as_start()).parts(baseline.observed, harm):
         own, is_once = part.differences, part.promise.is_exactly_once
         facts = Fact.of({Fact.EXACTLY_ONCE: is_once, Fact.NEEDS_NO_FAULT: harm.missing})
         cases = Case(Kind.LOST, own.missing, facts), Case(Kind.DUPLICATED, own.duplicated, facts)
         for case, level in graded(options, (each for each in cases if each.outputs)):
-            yield with_cause(explain(part, case, level), *why)
+            yield explain(part, case, level)

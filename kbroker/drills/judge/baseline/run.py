@@ -20,7 +20,7 @@ from kbroker.drills.round_verdicts import Verdict
 
 from .blind_spots import blind_spots, unnoticed_harm, unverifiable
 from .failures import baseline_difference, baseline_failure, lost_after_start
-from .harms import duplicates, losses
+from .harms import duplicates, losses, unaccounted
 from .services import exits_in
 from .unchecked import promise_without_results, unchecked_by
 
@@ -67,8 +67,8 @@ def judge_baseline(options: Options, run: BaselineRun) -> tuple[Verdict, Referen
     unfit = [] if disordered else [*filter(None, errors)][:1]
     reference = replace(reference, blind_spots=[*blind_spots(options, reference, unnoticed)])
     observed = first.observed.with_unchecked([*reference.blind_spots, *unchecked_by(reference)])
-    copies = duplicates(options, run, reference)
-    return Verdict(observed, [*copies, *disordered, *unfit, *findings]), reference
+    harms = [*duplicates(options, run, reference), *disordered]
+    return Verdict(observed, [*harms, *unfit, *findings, *unaccounted(expected_results)]), reference
 
 
 def failed_round(options: Options, run: BaselineRun) -> Verdict | None:
@@ -80,10 +80,8 @@ def failed_round(options: Options, run: BaselineRun) -> Verdict | None:
         return Verdict(run.rounds[0].observed, [lost])
     for each in run.rounds:
         failure = baseline_failure(options, each, ", ".join(run.input_topics))
-        verdict = Verdict(
-            each.observed, [*filter(None, [failure]), *_of_checker(options, run, each)]
-        )
-        if verdict.errors:
+        findings = [*filter(None, [failure]), *_of_checker(options, run, each)]
+        if (verdict := Verdict(each.observed, findings)).errors:
             return verdict
     return None
 

@@ -36,11 +36,10 @@ def failed_start(
 
     `symptom` completes the message "The service ..." if the drill has only one service.
     """
-    for own in (
-        e for e in observed.services.values() if e.exit is not None and e.name in unstarted
-    ):
-        what = f"{own.name} does not start." if observed.is_system else f"The service {symptom}."
-        return exit_finding(what, own, has_started=False)
+    for name, own in observed.services.items():
+        if own.exit is not None and name in unstarted:
+            what = f"{name} does not start." if observed.is_system else f"The service {symptom}."
+            return exit_finding(what, own, has_started=False)
     return None
 
 

@@ -136,6 +136,17 @@ class ExpectedResults:
         """Return the expected results of the input record at `position` in the --seed file."""
         return self._results.get(position, ())
 
+    def without_results(self) -> list[int]:
+        """Return the positions of the input records that no expected result names.
+
+        Totals and last values need not name each record. With only those, the list is empty.
+        """
+        outputs = self.expected.outputs
+        totals = (each for each in outputs if not self._named_in(each) or self.may_be_total(each))
+        merging = {each.source for each in (*totals, *self.last_values.results)}
+        named = {at for e in outputs if not self.may_be_total(e) for at in self._named_in(e)}
+        return sorted({*self._owners.values()} - named) if self.sources - merging else []
+
     def marks_in(self, page: Page, position: int) -> tuple[list[int], list[bytes]]:
         """Return the ids and the words that occur only in the input record at `position`."""
         shift = self._ids.round_of(page.copy.number) - self._ids.round_of(self.copy.number)
@@ -195,8 +206,8 @@ class ExpectedResults:
         changed = {e for e in (*found.missing, *translated) if free and self.owner(e) in free}
         changed.update(self._merged_into(unusual, found.missing))
         given_up = {*map(self.owner, dead)} - {None, *page.unacknowledged, *free}
-        optional: set[int | None] = {*page.unacknowledged, *map(self.owner, dead)}
-        optional |= ({None} if optional else set()) | free
+        optional = {*self._refused(page, translated, found), *map(self.owner, dead), *free}
+        optional |= {None} if dead or page.unacknowledged else set()
         doubtful = {*page.doubtful, None} if page.doubtful else set()
         missing = [e for e in found.missing if self.owner(e) not in optional and e not in changed]
         new = [each for each in found.unexpected if each.source in self.sources]
@@ -243,6 +254,12 @@ class ExpectedResults:
                 self.owner(each) == self._first_owner for each in found.duplicated
             ),
         )
+
+    def _refused(self, page: Page, outputs: Sequence[Output], found: Comparison) -> Iterator[int]:
+        """Yield each unacknowledged record with no result, or with a new one such as a refund."""
+        if page.unacknowledged:
+            begun = {self.owner(each) for each in outputs if not self.may_be_total(each)}
+            yield from page.unacknowledged - (begun - {*map(self.owner, found.unexpected)})
 
     def _merged_into(self, new: Sequence[Output], missing: Sequence[Output]) -> Iterator[Output]:
         """Yield the missing results that a new batch or total in the same output may replace."""

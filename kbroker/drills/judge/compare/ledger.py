@@ -73,13 +73,6 @@ class Page:
     def note_location(self, position: int, location: Location) -> None:
         self.locations[position] = location
 
-    def note_fed(self, position: int, *, is_acknowledged: bool) -> None:
-        """Record whether the last attempt of --feed for an input record has succeeded."""
-        if not is_acknowledged:
-            self.doubtful.add(position)
-            self.unacknowledged.add(position)
-        self.version += 1
-
 
 class Ledger:
     """Assigns each result to the batch of input (`Page`) whose record ids the result contains."""

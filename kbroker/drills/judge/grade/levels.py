@@ -46,6 +46,7 @@ CHECKER: Final = tuple(RULE_NAMES)
 ANY: Final = (*OWN_RULES, *CHECKER)
 LOST, WRONG, REORDERED = ("lost",), ("wrong",), ("reordered",)
 DUPLICATED = (old_words.DUPLICATED,)
+NO_RESULT: Final = "no-result"  # a correct filter has this warning, so it never fails a run
 STUCK, UNCOMMITTED = ("stuck",), ("uncommitted",)
 RISK_OF_DISORDER: Final = ("retry-overtaken", "key-in-two-partitions")
 # A foreign commit can also lose records, but the results would show that.
@@ -144,7 +145,8 @@ def new_warnings(
 ) -> list[DrillFinding]:
     """Return the warnings that the baseline run did not have. A loss always counts as new."""
     old = {mistake_of(each) for each in baseline if each.rule != "lost"}
-    return [each for each in findings if each.level == "warning" and mistake_of(each) not in old]
+    warnings = (each for each in findings if each.level == "warning" and each.rule != NO_RESULT)
+    return [each for each in warnings if mistake_of(each) not in old]
 
 
 def failing_warnings(

@@ -97,11 +97,10 @@ class AwkwardInput:
         if (changed := self._changed(copy, insertion)) is None:
             return []
         self._pages.append(live.ledger.open_page(Page(copy, is_judged=False, insertion=insertion)))
+        records, counts = [*copy.records[: self._position], changed], live.partition_counts
         return [
-            Input(topic, each._replace(partition=self._partition_in(topic)), NO_POSITION)
-            for topic, each in zip(
-                copy.topics, [*copy.records[: self._position], changed], strict=False
-            )
+            Input(topic, each._replace(partition=self._partition % counts[topic]), NO_POSITION)
+            for topic, each in zip(copy.topics, records, strict=False)
         ]
 
     def inputs_of_size(self, text: Text, limit: int) -> list[Input]:
@@ -186,6 +185,3 @@ class AwkwardInput:
         found = renderings_on(control, self._live.expected_results.sources)
         is_complete = usual <= {each.source for each in control.outputs}
         return is_complete and any(each.characters.lower() == CONTROL for each in found)
-
-    def _partition_in(self, topic: str) -> int:
-        return self._partition % self._live.partition_counts[topic]

@@ -91,7 +91,7 @@ class RoundProcesses:
         if SECOND in instances.running:
             await instances.terminate(SECOND)
             await self.finish_stop(SECOND)
-        instances.forget_members()
+        instances.members.clear()
         if FIRST not in instances.running:
             if instances.is_terminating(FIRST):
                 await self.finish_stop(FIRST)

@@ -65,9 +65,6 @@ class Instances:
         """Record an instance's group member ids, so that only they are evicted when it dies."""
         self.members[number] = set(member_ids)
 
-    def forget_members(self) -> None:
-        self.members.clear()
-
     def forget_exit(self) -> None:
         self.last_exit = None
 

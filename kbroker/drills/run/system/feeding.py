@@ -135,9 +135,11 @@ class CommandFeeder:
         self.failure = ran.failure
         if ran.failure is None:
             self.acknowledged += 1
-        elif insists:
+        else:
             page.doubtful.add(position)
-            await trio.sleep(RETRY_S)
-            return
-        page.note_fed(position, is_acknowledged=ran.failure is None)
+            if insists:
+                await trio.sleep(RETRY_S)
+                return
+            page.unacknowledged.add(position)
+        page.version += 1
         self._waiting.popleft()

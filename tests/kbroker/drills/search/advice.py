@@ -1,6 +1,5 @@
 """Lists the ways in which a baseline run fails, and what a user does to follow each advice."""
 
-import re
 import shlex
 import sys
 from pathlib import Path
@@ -9,7 +8,6 @@ from typing import NamedTuple
 INVOICER = [sys.executable, str(Path(__file__).with_name("invoicer.py"))]
 WEB = {"command": [sys.executable, "-m", "http.server", "--bind", "127.0.0.1", "{port}"]}
 SHELL = shlex.join(INVOICER)
-SUM = """awk -F'"count": ' '{n += $2} END {print n}' invoices"""
 
 
 class Failure(NamedTuple):
@@ -40,12 +38,14 @@ def without_mail(arguments):
     return {"services": {k: each for k, each in arguments["services"].items() if k != "mail"}}
 
 
-CHECK_SUM = (
-    "if it merges records into batches or counts, check their sum with --invariant "
-    "'test $(SUM) -ge $(kbroker consume INPUT --until-end | wc -l)', where the command SUM adds up "
-    "the counts in its results"
+CHECK_IDS = (
+    "if it merges records, list their ids in each result, and check with --invariant that no id of "
+    "the input is missing"
 )
-INVARIANT = re.search("'(.*)'", CHECK_SUM)[1].replace("SUM", SUM).replace("INPUT", "orders")
+INVARIANT = """
+ids() { kbroker consume $1 --until-end | grep -oE '[0-9]{9}'; }
+! { ids orders | sort -u; ids invoices; ids invoices; } | sort | uniq -u | grep .
+"""
 COPY, COMPACT, PATIENT = {"way": "copy"}, {"seed": "compacted"}, {"patience": 60}
 IMPATIENT, ONCE, ORDERED = {"patience": 6}, {"expect": "exactly-once"}, {"ordered": True}
 SLOW = {"env": {"PERIOD_S": "15"}, **IMPATIENT}
@@ -56,21 +56,11 @@ CLEAR = {
         "setup": ": > invoices; : > seen"
     }
 }
-KEYS_ONLY = {
-    "If other drops are meant, --ignore that topic, and let --results print what must not vary, "
-    "such as the keys that have a result": {
-        "ignore": ["invoices"],
-        "results": "grep -o 'c[0-9]-[0-9]*' invoices | sort -u",
-    }
-}
 # The file `ready` stands for whatever the service's output asks for.
 NEEDS_FILE = "test -e ready || { echo ready is missing; exit 1; }"
 
 FAILURES = {
-    "sampler": Failure(
-        {"way": "sample"}, {"handle every polled record before its commit": COPY, **KEYS_ONLY}
-    ),
-    "rate limiter": Failure({"way": "limit_rate"}, KEYS_ONLY),
+    "sampler": Failure({"way": "sample"}, {"handle every polled record before its commit": COPY}),
     "debouncer": Failure(
         {"way": "debounce"},
         {
@@ -82,8 +72,10 @@ FAILURES = {
         {"way": "half_late", "env": {"PERIOD_S": "25"}, **IMPATIENT},
         {"If results are only late, raise --patience": {"patience": 30}},
     ),
-    "batcher": Failure({"way": "batch"}, {CHECK_SUM: {"invariant": INVARIANT}}),
-    "windowed count": Failure({"way": "count"}, {CHECK_SUM: {"invariant": INVARIANT}}),
+    "batcher": Failure({"way": "batch"}, {CHECK_IDS: {"invariant": INVARIANT}}),
+    "windowed count": Failure(
+        {"way": "count"}, {CHECK_IDS: {"way": "count_with_ids", "invariant": INVARIANT}}
+    ),
     "running total": Failure(
         {"way": "total"},
         {

@@ -104,9 +104,6 @@ class Invoicer:
     def sample(self, orders):
         self.copy([e for own in by_customer(orders) for e in own[::3]])
 
-    def limit_rate(self, orders):
-        self.copy([e for own in by_customer(orders) for e in own[:2]])
-
     def debounce(self, orders):
         self.copy([own[-1] for own in by_customer(orders)])
 
@@ -120,13 +117,18 @@ class Invoicer:
         for customer, count in Counter(each["customer"] for each in orders).items():
             self.write({"customer": customer, "count": count})
 
+    def count_with_ids(self, orders):
+        for customer in {each["customer"] for each in orders}:
+            ids = [each["id"] for each in orders if each["customer"] == customer]
+            self.write({"customer": customer, "count": len(ids), "ids": ids})
+
     def undercount(self, orders):
-        self.count(orders[1:])
+        self.count_with_ids(orders[1:])
 
     def commit_then_count(self, orders):
         if orders:
             self.consumer.commit(asynchronous=False)
-        self.count(orders)
+        self.count_with_ids(orders)
 
     def total(self, orders):
         self.totals = self.totals + Counter(e["customer"] for e in orders)

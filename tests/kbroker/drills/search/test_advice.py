@@ -137,7 +137,7 @@ def test_a_correct_outbox_passes_with_all_its_results(drilled, period_s, patienc
 @pytest.mark.parametrize(
     ("way", "failed"),
     [
-        ("count", []),
+        ("count_with_ids", []),
         ("batch", []),
         ("undercount", ["calm"]),
         ("commit_then_count", ["commit+sigkill"]),

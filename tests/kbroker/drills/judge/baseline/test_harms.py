@@ -26,7 +26,24 @@ def findings_of(rounds, ids):
 
 
 def rules_of(*rounds):
-    return [each.rule for each in findings_of(rounds, Ids(FIRST_ID, 3))]
+    return [e.rule for e in findings_of(rounds, Ids(FIRST_ID, 3)) if e.rule != "no-result"]
+
+
+@pytest.mark.parametrize(
+    ("outputs", "is_named"),
+    [
+        pytest.param(records("1", "3"), True, id="filter"),
+        pytest.param(records("1 3"), True, id="filtered batch"),
+        pytest.param(records("1", "3") + records("ok", topic="sums"), True, id="beside a total"),
+        pytest.param(records("1 2", "3"), False, id="batches"),
+        pytest.param(records("1", "3") + records("2", topic="other"), False, id="router"),
+        pytest.param(records("ok"), False, id="total"),
+    ],
+)
+def test_an_input_record_that_is_in_no_result_is_named(outputs, is_named):
+    found = findings_of([outcome(outputs), outcome(outputs)], Ids(FIRST_ID, 3))
+    warning = ("warning", "1 of 3 input records had no result: number 2.")
+    assert [(each.level, each.message) for each in found] == [warning] * is_named
 
 
 @pytest.mark.parametrize(

@@ -136,6 +136,15 @@ def test_an_unacknowledged_input_may_have_results_or_none_but_an_acknowledged_on
     assert harm_of(books, page) == Differences(missing=[invoice(second)], exempt=exempt)
 
 
+@pytest.mark.parametrize("is_cancelled", [False, True])
+def test_an_unacknowledged_input_with_some_results_has_lost_the_rest_unless_cancelled(is_cancelled):
+    books = Books(lambda orders: [*map(invoice, orders), *lines(*map(str, orders))])
+    page, (stored, _refused, whole) = books.open(unacknowledged={0, 1, 2}, doubtful={0, 1, 2})
+    books.add(*lines(str(stored), str(whole)), invoice(whole))
+    books.add(*lines(f"{stored} cancelled") * is_cancelled)
+    assert harm_of(books, page).missing == ([] if is_cancelled else [invoice(stored)])
+
+
 def test_an_input_that_was_fed_twice_may_have_its_result_twice_but_must_have_it():
     books = Books()
     page, (first, second, third) = books.open(doubtful={1, 2})
