@@ -14,7 +14,7 @@ from kbroker.drills.judge.baseline.harms import DROPS
 from kbroker.drills.judge.grade.levels import NO_RESULT
 from kbroker.drills.old_words import BASELINE, DUPLICATED
 from kbroker.drills.report_types import Harm, PromiseName
-from kbroker.drills.wording import OWN_RULES, errors_in, names_text
+from kbroker.drills.wording import OWN_RULES, bugs_text, errors_in, names_text
 
 from .coverage import scenarios_tried
 
@@ -68,7 +68,7 @@ def _of_service(report: DrillReport) -> list[PromiseLine]:
     warnings = _by_promise(report, [*map(harm_of, warned)])
     accepted = _by_promise(report, [harm_of(each) for each in findings if each.accepted_by])
     lines = [
-        _broken(name, bugs[name])
+        _broken(report, name, bugs[name])
         if name in bugs
         else _unbroken(report, name, warnings.get(name, []), accepted.get(name, []))
         for name in promises_in(report)
@@ -76,7 +76,7 @@ def _of_service(report: DrillReport) -> list[PromiseLine]:
     if any(each.id == DROPS for each in findings):
         lines[0] = _line("at-least-once", "BROKEN", ", unless the service drops records by design")
     if OTHER_CHECKS in bugs:
-        lines.append(_broken(OTHER_CHECKS, bugs[OTHER_CHECKS]))
+        lines.append(_broken(report, OTHER_CHECKS, bugs[OTHER_CHECKS]))
     elif setup_problem(report) is not None:
         lines.append(_line(OTHER_CHECKS, "BROKEN", " by a problem of the set-up"))
     return lines
@@ -97,8 +97,8 @@ def _by_promise(report: DrillReport, harms: Sequence[Harm]) -> dict[str, list[Ha
     return found
 
 
-def _broken(name: str, harms: Sequence[Harm]) -> PromiseLine:
-    return _line(name, "BROKEN", f" by {count_text(len(harms), 'bug')}", _harms_text(harms))
+def _broken(report: DrillReport, name: str, harms: Sequence[Harm]) -> PromiseLine:
+    return _line(name, "BROKEN", f" by {bugs_text(report, len(harms))}", _harms_text(harms))
 
 
 def _unbroken(
