@@ -43,7 +43,7 @@ CHECK_IDS = (
     "the input is missing"
 )
 INVARIANT = """
-ids() { kbroker consume $1 --until-end | grep -oE '[0-9]{9}'; }
+ids() { kbroker consume $1 --until-end | grep -oE 'o[0-9]{9}'; }
 ! { ids orders | sort -u; ids invoices; ids invoices; } | sort | uniq -u | grep .
 """
 COPY, COMPACT, PATIENT = {"way": "copy"}, {"seed": "compacted"}, {"patience": 60}
