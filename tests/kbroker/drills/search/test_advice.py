@@ -146,5 +146,5 @@ def test_a_correct_outbox_passes_with_all_its_results(drilled, period_s, patienc
 def test_the_advised_invariant_fails_only_if_records_are_not_counted(drilled, way, failed):
     report = drilled(way, invariant=INVARIANT, only=["commit+sigkill"], patience=12)
     assert [each.name for each in report.drills if each.result != "ok"] == failed, str(report)
-    assert "results are duplicated" not in str(report)  # two windows may have equal counts
-    assert ("the invariant failed" in str(report)) is bool(failed)
+    assert "results are duplicated" not in str(report)
+    assert bool(re.search(r"invariant.*o\d{9}", str(report))) is bool(failed)  # a missing id
