@@ -70,7 +70,7 @@ def test_the_timeline_has_what_the_clients_and_the_test_did_in_order(fail, proto
     assert "Node 1 was killed by the test." in text
     left = iter(rows)
     for start in [
-        "started with the topics t (1 partition)",
+        "had started earlier, with the topics t (1 partition)",
         "faults.add(api='Produce', error='NOT_ENOUGH_REPLICAS', count=1): fault rule 1",
         "Produce t on node 1 failed with NOT_ENOUGH_REPLICAS",
         "wrote to t-0: 2 records at offsets 0 to 1",

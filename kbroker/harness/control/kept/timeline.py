@@ -92,7 +92,9 @@ class Timeline:
             started.setdefault(topic.name, topic)
         zero_s = steps[0].first_s if steps else 0
         if topics := ", ".join(map(_topic_text, started.values())):
-            steps.insert(0, _step_of(Event(zero_s, "test", f"started with the topics {topics}")))
+            # A fixture's broker starts ahead of its test, and so does not know when that began.
+            text = f"had started earlier, with the topics {topics}"
+            steps.insert(0, _step_of(Event(zero_s, "test", text)))
         exact = fold(steps, across=())
         return exact if len(exact) <= SHORT_ROWS_MAX else fold(steps, across=_TRAFFIC)
 

@@ -30,7 +30,8 @@ const render = (story) => [
   section("Timeline",
     warnings(story),
     story.rows.length > 0 && table(COLUMNS, story.rows),
-    story.rows.length > 0 && h("p", { class: "muted" }, "#1, #2 and so on are the connections of a client id; one client may have several. ",
+    story.rows.length > 0 && h("p", { class: "muted" }, "Seconds count from the first request or event. ",
+      "#1, #2 and so on are the connections of a client id; one client may have several. ",
       "A client may fetch records that its application never gets.")),
 ];
 
