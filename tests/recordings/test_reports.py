@@ -127,8 +127,8 @@ def test_a_filter_passes_even_with_fail_on_warning_but_only_for_the_records_with
     report = replay(recording).report()
     check_summary(report)
     assert not report.has_failed
-    assert "input records had no result: number 1." in brief(report)
-    assert promise_lines(report)[0].text == "held for the records with a result in the baseline run"
+    assert "input records had no final result: number 1." in brief(report)
+    assert promise_lines(report)[0].text == "held, leaving out the records of the no-result warning"
 
 
 def test_copies_in_the_baseline_run_are_a_warning_unless_exactly_once_is_expected():

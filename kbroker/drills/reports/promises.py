@@ -111,17 +111,19 @@ def _unbroken(
         return _line(name, "UNPROVEN", detail="kbroker could not cause a required scenario")
     if not scenarios_tried(report):
         return _line(name, "not checked", detail="no scenario was tried")
+    has_drops = any(each.rule == NO_RESULT for drill in report.drills for each in drill.findings)
     if accepted:
-        but = ", except for accepted bugs" + " and the warnings above" * bool(warned)
+        but = ", except for accepted bugs" + " and the warnings above" * bool(warned or has_drops)
         return _line(name, _held(report), but, _harms_text([*warned, *accepted]))
     if warned:
         return _line(name, _held(report), _SEE_WARNINGS, _harms_text(warned))
     if counts is not None and counts.broken:
-        return _line(name, _held(report), ", except for harm that no rerun has confirmed")
+        but = _SEE_WARNINGS if has_drops else ", except for harm that no rerun has confirmed"
+        return _line(name, _held(report), but)
     if counts is None or not counts.held or counts.is_unverified:
         return _line(name, "not checked", detail="its results could not be compared")
-    if any(each.rule == NO_RESULT for drill in report.drills for each in drill.findings):
-        return _line(name, _held(report), " for the records with a result in the baseline run")
+    if has_drops:
+        return _line(name, _held(report), ", leaving out the records of the no-result warning")
     return _line(name, _held(report), detail=_MEANINGS[name])
 
 

@@ -109,10 +109,10 @@ def _warning_count(report: DrillReport) -> int:
 def _next_step(report: DrillReport) -> str:
     if setup_problem(report) is not None:
         return "Next: fix the problem of the set-up above, and run this again."
+    if any(map(wording.may_be_several, report.bugs)):  # "Rerun it" tries only one of them
+        return "Next: fix each bug above, and rerun all the scenarios that failed."
     if report.bugs:
-        which = (
-            "each bug" if report.bugs[1:] or wording.may_be_several(report.bugs[0]) else "the bug"
-        )
+        which = "each bug" if report.bugs[1:] else "the bug"
         return f'Next: fix {which} above, and check the fix with its "Rerun it" command.'
     if _has_passed_baseline_alone(report):
         return "Next: to try the faults, run this again without --only and --skip."

@@ -46,6 +46,7 @@ STEPS = {
     "accept-next": partial(settle, offsets=range(18, 20)),
     "feed": lambda t: events.Fed(t, RECORD),
     "ack": lambda t: events.Acknowledged(t, RECORD),
+    "failed-feed": lambda t: events.Acknowledged(t, RECORD, "exited with status 22"),
     "call": lambda t: events.Called(t, DB, OWN),
     "reset": lambda t: events.Called(t, DB, OWN, LinkEffect(resets=True)),
     "lost-call": lambda t: events.Called(t, DB, OWN, LinkEffect(loses_response=True)),

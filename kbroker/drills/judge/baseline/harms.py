@@ -77,11 +77,13 @@ def losses(options: Options, run: BaselineRun, reference: Reference) -> Verdict 
     return None
 
 
-def unaccounted(expected_results: ExpectedResults) -> Iterator[DrillFinding]:
-    """Yield a warning if some input records appear in no result even without faults."""
-    if numbers := [str(at + 1) for at in expected_results.without_results()]:
-        share = f"{len(numbers)} of {len(expected_results.copy.records)} input records"
-        message = f"{share} had no result: number {names_text(numbers, NUMBERS_MAX)}."
+def unaccounted(expected: ExpectedResults, baseline: BaselineRound) -> Iterator[DrillFinding]:
+    """Yield a warning for the input records with no result, or only in topics that are read."""
+    final = expected.sources.difference(baseline.fetched_topics)
+    dropped = expected.without_results(final) or expected.without_results(expected.sources)
+    if numbers := [str(at + 1) for at in dropped]:
+        share = f"{len(numbers)} of {len(expected.copy.records)} input records"
+        message = f"{share} had no final result: number {names_text(numbers, NUMBERS_MAX)}."
         cause = f"The service loses them, unless it is meant to filter them out. {CANNOT_JUDGE}"
         yield own_finding(NO_RESULT, message, level="warning", cause=cause)
 

@@ -53,9 +53,8 @@ def judge_baseline(options: Options, run: BaselineRun) -> tuple[Verdict, Referen
 
     differences = expected_results.differences_in(second.page, second.outputs)
     # The second round can have the results of each key in one partition by chance.
-    differences.scattered = differences.scattered or expected_results.ordering.scattered(
-        first.outputs
-    )
+    if not differences.scattered:
+        differences.scattered = expected_results.ordering.scattered(first.outputs)
     reference = _reference_of(options, run, expected_results, differences)
     disordered = [*_disorder(options, run, reference, differences)]
     unnoticed = unnoticed_harm(options, run, reference)
@@ -67,8 +66,8 @@ def judge_baseline(options: Options, run: BaselineRun) -> tuple[Verdict, Referen
     unfit = [] if disordered else [*filter(None, errors)][:1]
     reference = replace(reference, blind_spots=[*blind_spots(options, reference, unnoticed)])
     observed = first.observed.with_unchecked([*reference.blind_spots, *unchecked_by(reference)])
-    harms = [*duplicates(options, run, reference), *disordered]
-    return Verdict(observed, [*harms, *unfit, *findings, *unaccounted(expected_results)]), reference
+    harms = [*duplicates(options, run, reference), *disordered, *unfit]
+    return Verdict(observed, [*harms, *findings, *unaccounted(expected_results, first)]), reference
 
 
 def failed_round(options: Options, run: BaselineRun) -> Verdict | None:
@@ -100,9 +99,8 @@ def _expected_results_of(options: Options, run: BaselineRun) -> ExpectedResults:
     )
     expected_results.learn(second.page)
     if has_state:
-        expected_results.add_tables(
-            {each.source for each in expected_results.compare(second.page).unexpected}
-        )
+        unexpected = expected_results.compare(second.page).unexpected
+        expected_results.add_tables({each.source for each in unexpected})
         expected_results.learn(second.page)
     return expected_results
 

@@ -136,16 +136,16 @@ class ExpectedResults:
         """Return the expected results of the input record at `position` in the --seed file."""
         return self._results.get(position, ())
 
-    def without_results(self) -> list[int]:
-        """Return the positions of the input records that no expected result names.
+    def without_results(self, sources: set[str]) -> list[int]:
+        """Return the positions of the input records that no expected result in `sources` names.
 
         Totals and last values need not name each record. With only those, the list is empty.
         """
-        outputs = self.expected.outputs
+        outputs = [each for each in self.expected.outputs if each.source in sources]
         totals = (each for each in outputs if not self._named_in(each) or self.may_be_total(each))
         merging = {each.source for each in (*totals, *self.last_values.results)}
         named = {at for e in outputs if not self.may_be_total(e) for at in self._named_in(e)}
-        return sorted({*self._owners.values()} - named) if self.sources - merging else []
+        return sorted({*self._owners.values()} - named) if sources - merging else []
 
     def marks_in(self, page: Page, position: int) -> tuple[list[int], list[bytes]]:
         """Return the ids and the words that occur only in the input record at `position`."""

@@ -86,6 +86,8 @@ def story_of(
         remarks = ["the trace cannot tie this result to a record", *remarks]
     elif not trace.deliveries and trace.locations:
         remarks = [f"it was never fetched from {_place(trace.locations[-1].where)}", *remarks]
+    elif trace.of(Acknowledged) and all(each.failure for each in trace.of(Acknowledged)):
+        remarks = ["it was never accepted, so it must have all of its results or none", *remarks]
     unnamed = [each for each in errors if not any(each[1] in line.text for line in lines)]
     remarks = [*remarks, f"in this round, {errors_text(unnamed)}"] if unnamed else remarks
     return lines + [StoryLine(time=None, text=each) for each in remarks]

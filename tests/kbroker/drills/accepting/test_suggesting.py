@@ -63,12 +63,18 @@ def test_an_entry_of_an_earlier_release_accepts_the_ids_and_rules_in_also():
     assert not report_on(verdicts, accepted=[entry]).has_failed
 
 
+def test_losses_with_one_diagnosis_are_called_one_bug():
+    report = report_on([failure(each, EARLY) for each in ("commit+sigkill", "write+sigkill")])
+    assert "Bug 1 of 1: records are lost\n" in details(report)
+
+
 def test_undiagnosed_losses_are_not_called_one_bug_and_are_accepted_one_by_one():
     first = failure("idle+odd-headers", LOST)
     second = failure("idle+unordered-timestamps", LOST, same_as=first.name)
     report = report_on([first, second])
     assert "Failure 1 of 1: records are lost, because of one or more bugs" in details(report)
     assert "found at least 1 bug" in details(report)
+    assert "rerun all the scenarios that failed" in details(report)
 
     entries = read_accepted(pasted(report)["accept"], [])
     assert report_on([first, second], accepted=entries[:1]).has_failed

@@ -326,3 +326,15 @@ def test_the_page_has_all_that_the_summary_has_no_room_for():
         "10 drills: 1 ok, 0 failed, 9 not reached.",
     ):
         assert each in page
+
+
+@pytest.mark.parametrize(
+    ("findings", "broken", "text"),
+    [
+        ([], 1, "held, but see the warnings above"),
+        ([finding("lost", "note", accepted_by=[1])], 0, "accepted bugs and the warnings above"),
+    ],
+)
+def test_the_summary_claims_nothing_about_records_without_a_result(findings, broken, text):
+    drills = [drill("calm", finding("no-result", "warning")), replace(PASSED, findings=findings)]
+    assert text in "".join(summary_lines(run(drills=drills, promises=[promise(broken=broken)])))

@@ -127,9 +127,8 @@ def _why_lost(evidence: Evidence) -> Mistake:
         # If the record's last call has failed, it was not the stop that kept it from its work.
         calls = trace.own_calls(got_s, released_s)
         if calls and calls[-1].has_failed:
-            return _failure_ignored(evidence, [e for e in calls if e.has_failed]).in_place_of(
-                at_stop
-            )
+            own_failures = [each for each in calls if each.has_failed]
+            return _failure_ignored(evidence, own_failures).in_place_of(at_stop)
         return at_stop
     if failed:
         is_retried = any(not e.has_failed for e in trace.own_calls(failed[-1].time_s, released_s))

@@ -38,11 +38,14 @@ def rules_of(*rounds):
         pytest.param(records("1 2", "3"), False, id="batches"),
         pytest.param(records("1", "3") + records("2", topic="other"), False, id="router"),
         pytest.param(records("ok"), False, id="total"),
+        pytest.param(records("1", "2", "3", topic="mid") + records("1", "3"), True, id="chain"),
+        pytest.param(records("1", "3", topic="mid") + records("ok"), True, id="filter, then total"),
+        pytest.param(records("1", "2", "3", topic="mid"), False, id="chain without an end"),
     ],
 )
 def test_an_input_record_that_is_in_no_result_is_named(outputs, is_named):
-    found = findings_of([outcome(outputs), outcome(outputs)], Ids(FIRST_ID, 3))
-    warning = ("warning", "1 of 3 input records had no result: number 2.")
+    found = findings_of([outcome(outputs, fetched_topics=["in", "mid"])] * 2, Ids(FIRST_ID, 3))
+    warning = ("warning", "1 of 3 input records had no final result: number 2.")
     assert [(each.level, each.message) for each in found] == [warning] * is_named
 
 

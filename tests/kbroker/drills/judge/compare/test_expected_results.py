@@ -51,13 +51,18 @@ def test_with_an_invariant_a_batch_does_not_hide_a_loss_in_another_topic():
     assert harm_of(books, page).missing == [invoice(orders[0])]
 
 
-def harm_with_numbers(usual, found):
+def harm_with_numbers(usual, found, **fields):
     """Compare results with an invariant, for six records that have an id and a number from 1."""
     ids = Ids(FIRST_ID, 6)
     number = ids.new_copy()
     copy = copy_of([f"{ids.round_of(number) + at} {at} tea{at}" for at in range(1, 7)], number)
     expected_results = ExpectedResults(Page(copy, records=usual), ids, (), (), may_differ=True)
-    return expected_results.differences_in(Page(copy), found, ())
+    return expected_results.differences_in(Page(copy, **fields), found, ())
+
+
+def test_a_count_that_equals_a_number_of_an_unacknowledged_input_is_not_its_result():
+    harm = harm_with_numbers([*lines("6"), record("tea6")], lines("6"), unacknowledged={5})
+    assert harm.missing == []
 
 
 def test_with_an_invariant_a_count_that_equals_a_number_of_a_record_may_change():

@@ -108,3 +108,9 @@ def test_a_story_ends_with_the_errors_that_its_lines_have_not_named():
     last = story_of(trace("fetch refused"), 0, errors=errors)[-1]
     assert last.text == "in this round, Kafka returned X1 to Fetch and Join; X2 to Sync"
     assert len(story_of(trace("fetch refused"), 0, errors=errors[:1])) == 2
+
+
+def test_the_story_of_a_record_that_was_never_accepted_says_why_it_needs_results():
+    remark = "it was never accepted, so it must have all of its results or none"
+    assert remark in told("feed failed-feed")
+    assert remark not in told("feed failed-feed feed ack")
