@@ -239,13 +239,13 @@ class Fetcher:
         self._resume_at = min((each.retry_at for each in self._paused.values()), default=math.inf)
 
     def _judge(self, key: Key, following: Following, data: PartitionData) -> None:
-        """Count fetched bytes against the throttle, and record whether the replica lags."""
+        """Count fetched bytes against the throttle, and record what the replica still lacks."""
         partition = following.partition
         if data.records:
             self._around.throttle.note(partition.topic, partition.index, len(data.records))
         if key in self._paused or self._following.get(key) is not following:
-            return
-        if data.high_watermark > partition.log_end_offset:
+            self._note_discarded(key, data)
+        elif data.high_watermark > partition.log_end_offset:
             self._behind[key] = following
         else:
             self._behind.pop(key, None)
@@ -286,6 +286,16 @@ class Fetcher:
         else:
             self._session_epoch = max(1, (self._session_epoch + 1) & 0x7FFF_FFFF)
         return True
+
+    def _note_discarded(self, key: Key, data: PartitionData) -> None:
+        """Correct the session after a partition's part of a response was not applied."""
+        if key not in self._following:
+            self._forgotten[key] = None
+        has_only_offsets = not (data.error_code or data.records or data.diverging_epoch.epoch >= 0)
+        if has_only_offsets:
+            # A session sends each high watermark and log start offset once, so only a new session
+            # repeats them. Anything else is fetched again, and brings them along.
+            self._session_epoch = EPOCH_INITIAL
 
     async def _connect(self, timeout_s: float) -> Connection:
         address = self._around.address_of(self.leader_id)
@@ -348,7 +358,8 @@ class Fetcher:
                 key = (topic.topic_id, data.partition_index)
                 following = self._following.get(key)
                 if following is None or not following.is_asked:
-                    continue  # its leader or epoch has changed since
+                    self._note_discarded(key, data)  # its leader or epoch has changed since
+                    continue
                 await self._take_one(key, following, data)
                 self._judge(key, following, data)
                 if following.partition.flushing:

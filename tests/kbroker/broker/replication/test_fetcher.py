@@ -9,6 +9,7 @@ import trio.testing
 
 from kbroker.broker.replication.fetcher import INTERRUPTED_AFTER_S, INTERRUPTED_EVERY_S
 from kbroker.broker.replication.followed_replica import RETRY_S
+from kbroker.storage.errors import StorageError
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchResponse
 from tests.kbroker.broker.cluster_image import NODE_ID
@@ -242,6 +243,51 @@ async def test_a_fetch_response_from_before_a_leader_epoch_change_is_discarded(
         asked.answer(some((0, 1, 7)))
         await trio.sleep(5)
         assert rig.partition.log_end_offset == 0
+
+
+@pytest.mark.parametrize("is_back_in_time", [True, False])
+async def test_a_follower_sends_a_full_fetch_after_it_has_discarded_a_high_watermark(
+    autojump_clock, is_back_in_time
+):
+    async with following() as rig:
+        (await rig.leader.asked()).answer(some((0, 1, 7)))
+        asked = await rig.leader.asked()
+        await rig.hear(LEADER if is_back_in_time else -1, EPOCH + 1)
+        asked.answer(some(high_watermark=1))
+        if not is_back_in_time:
+            await trio.sleep(1)
+            await rig.hear(LEADER, EPOCH + 2)
+        asked = await rig.leader.asked()
+        assert (asked.request.session_id, asked.request.session_epoch) == (SESSION, 0)
+        asked.answer(some(high_watermark=1))
+        assert (await rig.leader.asked()).request.session_epoch == 1
+        assert (rig.partition.high_watermark, rig.leader.connections) == (1, 1)
+
+
+async def test_a_follower_sends_a_full_fetch_after_it_has_failed_to_apply_offsets(
+    autojump_clock, monkeypatch
+):
+    def fail(*_):
+        raise StorageError("injected")
+
+    async with following() as rig:
+        (await rig.leader.asked()).answer(some((0, 1, 7)))
+        asked = await rig.leader.asked()
+        monkeypatch.setattr("kbroker.broker.replication.fetcher.append_fetched", fail)
+        asked.answer(some(high_watermark=1))
+        assert (await rig.leader.asked()).request.session_epoch == 0
+
+
+async def test_a_partition_that_is_removed_twice_during_one_fetch_leaves_the_session(
+    autojump_clock,
+):
+    """Otherwise the leader would answer every fetch at once, with an error for that partition."""
+    async with following(2) as rig:
+        asked = await rig.leader.asked()
+        await rig.hear(LEADER, EPOCH + 1)
+        await rig.hear(NODE_ID, EPOCH + 2)
+        asked.answer(failed(ErrorCode.FENCED_LEADER_EPOCH))
+        assert (await rig.leader.asked()).forgotten == [0]
 
 
 async def test_a_full_disk_pauses_replication_only_for_its_own_partition(
