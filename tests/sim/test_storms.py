@@ -206,6 +206,23 @@ KEPT = {
     "a reader did not expect the gap that damage had left in the follower that served it": (
         LongStorm(190864810, features=(COMPACTED_TRANSACTIONS,))
     ),
+    "a follower discarded the last high watermark because the leader epoch had changed": ShareStorm(
+        2150499717,
+        (
+            *(Fault(0.04, "reset", 0.0, 3), Fault(0.321, "skew", 0.0, 3)),
+            *(Fault(8.252, "cut", 0.0, 3), Fault(8.666, "reset", 0.462, 4)),
+        ),
+    ),
+    "the storm replaced the disk of one of two voters before a third was committed": QuorumStorm(
+        3996790950,
+        (
+            *(Fault(0.44, "pause", 3.172, 2), Fault(0.669, "flipped byte", 0.0, 2)),
+            *(Fault(0.826, "kill", 1.675, 3), Fault(1.093, "flipped byte", 0.0, 3)),
+            Fault(2.39, "new disk", 0.0, 1),
+        ),
+        nodes=4,
+        release="3.9",
+    ),
 }
 
 

@@ -112,13 +112,21 @@ class Quorum:
         return max(leaders, key=lambda raft: raft.epoch, default=None)
 
     def may_lose(self, node: Node, directories: Mapping[int, bytes]) -> bool:
-        """Return whether a node's disk may be replaced: all voters must still have their own."""
+        """Return whether a node's disk may be replaced: all voters must still have their own.
+
+        Until a change of the voters is committed, an election may need a majority of the old ones.
+        """
         leader = self.leader
         if leader is None:
             return False
-        voters = {voter.key.id: voter.key.directory_id for voter in leader.voters}
-        others = voters.keys() - {node.id}
-        return len(others) >= 2 and all(voters[each] == directories[each] for each in voters)
+        history = leader.voter_view.history
+        # Only the latest change can be uncommitted.
+        committed = history.at(max(leader.high_watermark or 0, history.latest_offset))
+        return all(
+            sum(each.key.id != node.id for each in voters) >= 2
+            and all(each.key.directory_id == directories[each.key.id] for each in voters)
+            for voters in (committed.voters, leader.voters)
+        )
 
     def differing(self) -> str:
         """Return the name of a node whose metadata differs from the first node's, or "".
