@@ -223,6 +223,7 @@ KEPT = {
         nodes=4,
         release="3.9",
     ),
+    "the same while a request to remove the third was on its way": QuorumStorm.of(161),
 }
 
 

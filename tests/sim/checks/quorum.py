@@ -111,10 +111,11 @@ class Quorum:
         leaders = [raft for raft in leaders if raft.is_leader]
         return max(leaders, key=lambda raft: raft.epoch, default=None)
 
-    def may_lose(self, node: Node, directories: Mapping[int, bytes]) -> bool:
+    def may_lose(self, node: Node, directories: Mapping[int, bytes], leaving: list[int]) -> bool:
         """Return whether a node's disk may be replaced: all voters must still have their own.
 
         Until a change of the voters is committed, an election may need a majority of the old ones.
+        The voters in `leaving` do not count, because a request may still remove them.
         """
         leader = self.leader
         if leader is None:
@@ -123,7 +124,7 @@ class Quorum:
         # Only the latest change can be uncommitted.
         committed = history.at(max(leader.high_watermark or 0, history.latest_offset))
         return all(
-            sum(each.key.id != node.id for each in voters) >= 2
+            len(voters.ids - {node.id, *leaving}) >= 2
             and all(each.key.directory_id == directories[each.key.id] for each in voters)
             for voters in (committed.voters, leader.voters)
         )

@@ -209,7 +209,7 @@ class QuorumStorm(Storm):
     ) -> None:
         await trio.sleep(fault.at_s)
         node = cluster.node(fault.node)
-        if not quorum.may_lose(node, clients.directories):
+        if not quorum.may_lose(node, clients.directories, clients.leaving):
             return
         node.kill()
         node.replace_disk()
@@ -258,6 +258,7 @@ class Clients:
         self.finish = trio.Event()
         controllers = layout.with_role("controller")
         self.directories = {i: directory(i, 0) for i in controllers}  # of their disks now
+        self.leaving: list[int] = []  # the voter of each removal that may still be applied
         self._cluster = cluster
         self._model = model
         self._brokers = layout.with_role("broker")
@@ -331,12 +332,15 @@ class Clients:
         response: AddRaftVoterResponse | RemoveRaftVoterResponse
         if removes:
             voter = self._rng.choice(outdated or sorted(voters))
+            self.leaving.append(voter)
             response = await client.ask_any(
                 RemoveRaftVoterRequest(
                     cluster_id=None, voter_id=voter, voter_directory_id=voters[voter]
                 ),
                 RemoveRaftVoterResponse,
             )
+            if response.error_code != ErrorCode.REQUEST_TIMED_OUT:
+                self.leaving.remove(voter)
         elif absent:
             voter = self._rng.choice(absent)
             response = await client.ask_any(
