@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 
 FAILURES_SHOWN: Final = 3
+# A timeout ends only the heartbeat's short wait, and the creation goes on.
+_NOT_FAILED: Final = (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS, ErrorCode.REQUEST_TIMED_OUT)
 
 
 async def handle(
@@ -74,7 +76,7 @@ async def _create(topics: list[CreatableTopic], ctx: RequestContext) -> str:
     failures = [
         f"{each.name} ({each.error_message or ErrorCode(each.error_code).message})"
         for each in await auto_create(topics, ctx)
-        if each.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS)
+        if each.error_code not in _NOT_FAILED
     ]
     rest = len(failures) - FAILURES_SHOWN
     return ", ".join(failures[:FAILURES_SHOWN]) + (f" and {rest} more" if rest > 0 else "")

@@ -1,5 +1,7 @@
 """Streams groups on a whole broker: internal topics, the feature level, and dynamic settings."""
 
+import trio
+
 from kbroker.broker.coordinators.group.streams.status import StatusCode
 from kbroker.broker.coordinators.group.streams.tasks import Tasks
 from kbroker.compat.kit import request_for
@@ -56,6 +58,15 @@ async def test_a_member_learns_why_a_topic_cannot_be_created(autojump_clock):
     async with broker() as client:
         response = await join(client, topology=stateful(replication_factor=3))
         assert "; Creation failed: log (Unable to replicate" in response.status[-1].status_detail
+
+
+async def test_a_slow_creation_is_not_reported_as_failed(autojump_clock, monkeypatch):
+    monkeypatch.setattr("kbroker.broker.handlers.metadata.CREATION_S_MAX", 0)
+    async with broker() as client:
+        assert (await join(client)).status[-1].status_detail == "Internal topics are missing: log"
+        await trio.sleep(1)
+        codes = [each.status_code for each in (await join(client)).status]
+        assert StatusCode.MISSING_INTERNAL_TOPICS not in codes
 
 
 async def test_streams_version_0_disables_the_streams_protocol(autojump_clock):
