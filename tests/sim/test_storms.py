@@ -224,6 +224,12 @@ KEPT = {
         release="3.9",
     ),
     "the same while a request to remove the third was on its way": QuorumStorm.of(161),
+    "injected pauses were counted as the turns of an idle node": StreamsStorm(
+        3671261811,
+        (Fault(7.563, "stop", 2.651, 4), Fault(2.47, "power", 0.0, 1)),
+        features=(RANDOM_TURNS,),
+        clients=(),
+    ),
 }
 
 

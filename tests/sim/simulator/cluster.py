@@ -495,8 +495,8 @@ def simulate(
 def _random_turns(world: World) -> Iterator[None]:
     """End turns at random, even in work of ordinary size, which is all that a simulation has."""
     rng, is_over = world.rng("turns"), Turns.is_over
-    share = rng.choice(PAUSING_SHARES)
-    Turns.is_over = lambda turns: is_over(turns) or rng.random() < share
+    world.pausing_share = rng.choice(PAUSING_SHARES)
+    Turns.is_over = lambda turns: is_over(turns) or rng.random() < world.pausing_share
     try:
         yield
     finally:

@@ -36,6 +36,7 @@ class World:
         self.seed = seed
         self.now_s = 0.0
         self.trace = trace
+        self.pausing_share = 0.0  # of the steps that end their turn although time is left
         self._events: list[tuple[float, int, Event]] = []
         self._count = 0
         self._limit_s = math.inf

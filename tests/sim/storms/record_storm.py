@@ -314,6 +314,7 @@ def _compare(cluster: SimCluster) -> None:
 async def _silence(cluster: SimCluster) -> None:
     """Check that an idle cluster sends few bytes and takes few turns."""
     await trio.sleep(SETTLE_S)
+    cluster.world.pausing_share = 0.0  # each injected pause would count as a turn of the node
     sent = cluster.network.sent_bytes
     turns = [node.process.turns for node in cluster.nodes if node.process is not None]
     await trio.sleep(SILENCE_S)
