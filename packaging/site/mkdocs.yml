@@ -112,6 +112,7 @@ nav:
       - Durability: durability.md
       - What drills have found: found.md
       - Benchmarks: benchmarks.md
+      - Limits to expect: limits.md
       - Changelog: repository/CHANGELOG.md
   - Contributors:
       - Contributing: repository/CONTRIBUTING.md

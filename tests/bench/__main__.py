@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from tests.bench.findings import Findings
     from tests.bench.scenarios import Scenario
 
-PAGE = REPOSITORY / "docs" / "benchmarks.md"
 VERSION = tomllib.loads((REPOSITORY / "pyproject.toml").read_text("utf-8"))["project"]["version"]
 KEPT_BYTES_MAX = 1 << 20
 SIZES = [field.name for field in dataclasses.fields(Sizes)]
@@ -60,7 +59,7 @@ def main() -> int:
                 if missing := [row.name for row in rows if row.name not in found]:
                     raise ValueError(f"none of these brokers has a figure for {', '.join(missing)}")
                 if arguments.write:
-                    page.write(PAGE, name, measured)
+                    page.write(REPOSITORY, name, measured)
             except Exception:  # one part must not cost the others their hour; the status is 1
                 traceback.print_exc()
                 failed.append(name)
@@ -151,7 +150,7 @@ def _arguments() -> argparse.Namespace:
     )
     add = parser.add_argument
     add("parts", nargs="*", metavar="PART", help=f"of {', '.join(PARTS)}; default: all")
-    add("--write", action="store_true", help="rewrite the parts' tables and plots in docs/")
+    add("--write", action="store_true", help="rewrite the parts' tables and plots on their pages")
     add("--rows", type=lambda text: text.split(","), help=f"of {','.join(sorted(GROUPS))}")
     add("--rounds", type=int, help="instead of each scenario's own number")
     add("--quick", action="store_true", help="use small sizes and one round")

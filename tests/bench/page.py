@@ -1,4 +1,4 @@
-"""Writes a measured part into docs/benchmarks.md, between `<!-- NAME -->` and `<!-- /NAME -->`."""
+"""Writes a measured part into its page, between `<!-- NAME -->` and `<!-- /NAME -->`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from tests.bench.parts import PARTS
+from tests.bench.parts import PARTS, USERS_PAGE
 from tests.bench.rows import table
 
 if TYPE_CHECKING:
@@ -43,17 +43,18 @@ class Measured:
         return named or list(self.versions.values())[:1]
 
 
-def write(page: Path, name: str, measured: Measured) -> None:
-    """Replace a part's table and plots. Raises ValueError if the page lacks its markers."""
+def write(repository: Path, name: str, measured: Measured) -> None:
+    """Replace a part's table and plots. Raises ValueError if its page lacks its markers."""
     from tests.bench.plots import draw  # only this needs matplotlib
 
+    part = PARTS[name]
+    page = repository / part.page
     begin, end = f"<!-- {name} -->", f"<!-- /{name} -->"
     text = page.read_text("utf-8")
     head, _, rest = text.partition(begin)
     _, found, tail = rest.partition(end)
     if not found:
         raise ValueError(f"{page} has no markers {begin} ... {end}")
-    part = PARTS[name]
     exceptions = _exceptions(text, measured)
     origin = f"Part `{name}`, measured{exceptions}." if exceptions else f"Part `{name}`."
     caption = textwrap.fill(
@@ -64,7 +65,8 @@ def write(page: Path, name: str, measured: Measured) -> None:
     )
     rows = [each for each in part.rows if each.is_on_page]
     content = f"{table(measured.samples, rows)}\n\n{caption}"
-    draw(measured, page.parent / "plots")  # first, so that a failed part keeps its table
+    if part.page == USERS_PAGE:
+        draw(measured, page.parent / "plots")  # first, so that a failed part keeps its table
     page.write_text(f"{head}{begin}\n{content}\n{end}{tail}", "utf-8")
 
 

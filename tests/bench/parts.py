@@ -1,6 +1,6 @@
-"""The parts of the benchmarks. Each is one table of docs/benchmarks.md, with its method.
+"""The parts of the benchmarks. Each is one table on one of the two pages, with its method.
 
-Titles and methods name the sizes of `Sizes()`, so only those may be written to the page.
+Titles and methods name the sizes of `Sizes()`, so only those may be written to a page.
 """
 
 from __future__ import annotations
@@ -14,10 +14,14 @@ from tests.bench.sizes import REPLICATED_JIT_SHARE_MAX, Sizes
 FLAT = 1.25  # end over beginning; two equal runs differ by this much
 _FULL = Sizes()
 
+USERS_PAGE = "docs/benchmarks.md"  # tables that help to choose a broker
+CONTRIBUTORS_PAGE = "tests/bench/README.md"  # tables that guard against regressions
+
 
 class Part(NamedTuple):
     method: str
     rows: tuple[Row, ...]
+    page: str = USERS_PAGE
 
     @property
     def groups(self) -> frozenset[str]:
@@ -176,6 +180,7 @@ PARTS = {
             _row("stalls.metadata", "Metadata, 10,000 partitions: longest ping", "ms", 1, limit=50),
             _row("stalls.metadata.response", "Metadata, 10,000 partitions: response", "ms", 0),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "expansion": Part(
         "One client sends a small Produce with zstd, while another sends ApiVersions every "
@@ -205,6 +210,7 @@ PARTS = {
             ),
             _row("expansion.uncompiled.headers.cpu", "headers, no compiled scanner: CPU", "ms", 0),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "deletion": Part(
         f"One request deletes {_FULL.deleted_acls:,} ACLs, each by an exact filter. The stall is "
@@ -213,6 +219,7 @@ PARTS = {
             _row("deletion.acls", "DeleteAcls: stall", "ms", 0, limit=250),
             _row("deletion.acls.cpu", "DeleteAcls: CPU", "ms", 0),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "rolls": Part(
         f"One Produce makes {_FULL.rolled_partitions} partitions roll by `segment.ms`, while "
@@ -223,6 +230,7 @@ PARTS = {
             _row("rolls.later", "next roll: longest ping", "ms", 1, ratio=3),
             _row("rolls.later.response", "next roll: response", "ms", 0),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "transactions": Part(
         "A small transaction has one record in each of two partitions. The large ones follow a GB "
@@ -305,6 +313,7 @@ PARTS = {
             _row("reading.search.ratio", "the console's search, over kcat", "x", limit=2),
             _row("reading.search.registry.ratio", "the same with a registry", "x", limit=2),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "image": Part(
         "The image runs under Podman, and has Debian's Python, whichever one runs the "

@@ -1,5 +1,6 @@
 """The benchmarks themselves: their rows can be measured, and written to the page."""
 
+import re
 import shutil
 import signal
 import subprocess
@@ -12,7 +13,7 @@ from tests.bench import __main__ as command
 from tests.bench import clusters, columns, load, page, process_stats
 from tests.bench.exchanges import Client
 from tests.bench.findings import Findings, distribution, percentile
-from tests.bench.parts import GROUPS, PARTS
+from tests.bench.parts import CONTRIBUTORS_PAGE, GROUPS, PARTS, USERS_PAGE
 from tests.bench.producers import cells
 from tests.bench.rows import KFAKE, OURS, PEER, missed_targets, table
 from tests.bench.scenarios import COMPARISONS, SCENARIOS, Scenario, start
@@ -22,6 +23,7 @@ from tests.interop.foreign.environments import find_python
 
 VERSIONS = {OURS: "kbroker 9.9", PEER: "Apache Kafka 8.8", KFAKE: "kfake 7.7"}
 NEED_MORE_THAN_KBROKER = {"image", "libraries", "producers"}
+PAGES = (USERS_PAGE, CONTRIBUTORS_PAGE)
 POINTS = [(1.0, 20.0), (50.0, 30.0)]
 SERIES = {
     "throughput": {"latency": POINTS, "memory": POINTS},
@@ -30,8 +32,12 @@ SERIES = {
 
 
 @pytest.fixture
-def copied_page(tmp_path):
-    return shutil.copy(command.PAGE, tmp_path / "benchmarks.md")
+def copied_pages(tmp_path):
+    """Return a folder with both pages, at their paths in the repository."""
+    for name in PAGES:
+        (tmp_path / name).parent.mkdir(parents=True)
+        shutil.copy(REPOSITORY / name, tmp_path / name)
+    return tmp_path
 
 
 @pytest.fixture
@@ -67,14 +73,25 @@ def test_a_table_has_medians_ranges_and_ratios_and_missed_targets_are_named():
     assert missed_targets(samples | {OURS: {"consume.rate": [0.0]}}, rows)
 
 
+@pytest.mark.parametrize("path", PAGES)
+def test_a_page_has_a_setup_and_the_tables_of_only_its_own_parts(path):
+    marked = re.findall(r"<!-- (\w+) -->", (REPOSITORY / path).read_text())
+    own = [name for name, part in PARTS.items() if part.page == path]
+    assert sorted(marked) == sorted(["setup", *own])
+
+
 @pytest.mark.parametrize("name", PARTS)
-def test_a_part_replaces_only_its_own_table_and_plots(name, copied_page):
+def test_a_part_replaces_only_its_own_table_and_plots(name, copied_pages):
+    copied_page = copied_pages / PARTS[name].page
     before = copied_page.read_text()
     measured = page.Measured(VERSIONS)
     for column in (OURS, PEER):
         values = {row.name: 7.0 for row in PARTS[name].rows}
         measured.add(column, Findings(values, SERIES.get(name, {}), ["A note."]))
-    page.write(copied_page, name, measured)
+    page.write(copied_pages, name, measured)
+    (other,) = set(PAGES) - {PARTS[name].page}
+    assert (copied_pages / other).read_text() == (REPOSITORY / other).read_text()
+    assert not (copied_pages / "tests/bench/plots").exists()
     head, rest = copied_page.read_text().split(f"<!-- {name} -->")
     content, tail = rest.split(f"<!-- /{name} -->")
     assert before.startswith(f"{head}<!-- {name} -->")
@@ -82,7 +99,7 @@ def test_a_part_replaces_only_its_own_table_and_plots(name, copied_page):
     assert content.count("\n| ") == 1 + sum(each.is_on_page for each in PARTS[name].rows)
     assert f"{PARTS[name].method} A note." in " ".join(content.split())
     assert "with kbroker 9.9, Apache Kafka 8.8" in " ".join(content.split())
-    plots = {each.stem: each.read_text() for each in copied_page.parent.glob("plots/*")}
+    plots = {each.stem: each.read_text() for each in copied_pages.glob("docs/plots/*")}
     expected = {"throughput": {"throughput", "latency", "memory"}, "growth": {"growth"}}
     assert plots.keys() == expected.get(name, set())
     assert all("kbroker 9.9" in each for each in plots.values())
@@ -97,15 +114,19 @@ def test_a_part_replaces_only_its_own_table_and_plots(name, copied_page):
         (["May 1", "kbroker 9.9", "Apache Kafka 8.8", "a server"], ", measured on a laptop"),
     ],
 )
-def test_a_caption_names_only_what_the_setup_does_not_list(listed, ending, tmp_path, monkeypatch):
+@pytest.mark.parametrize("name", ["start", "rolls"])  # one on each page
+def test_a_caption_names_only_what_the_setup_of_its_page_does_not_list(
+    name, listed, ending, copied_pages, monkeypatch
+):
     monkeypatch.setattr(page, "_machine", lambda: "a laptop")
     monkeypatch.setattr(page, "_today", lambda: "May 1")
     setup = "".join(f"- {each}\n" for each in listed)
-    path = tmp_path / "benchmarks.md"
-    path.write_text(f"<!-- setup -->\n{setup}<!-- /setup -->\n<!-- start --><!-- /start -->")
-    page.write(path, "start", page.Measured(VERSIONS, {OURS: {"idle": [1]}, PEER: {"idle": [2]}}))
+    path = copied_pages / PARTS[name].page
+    path.write_text(f"<!-- setup -->\n{setup}<!-- /setup -->\n<!-- {name} --><!-- /{name} -->")
+    row = PARTS[name].rows[0].name
+    page.write(copied_pages, name, page.Measured(VERSIONS, {OURS: {row: [1]}, PEER: {row: [2]}}))
     caption = " ".join(path.read_text().split())
-    assert caption.endswith(f"Part `start`{ending}. <!-- /start -->")
+    assert caption.endswith(f"Part `{name}`{ending}. <!-- /{name} -->")
 
 
 def test_one_start_gives_the_times_until_ready_and_until_a_record_is_acknowledged(tmp_path):
@@ -119,7 +140,7 @@ def test_one_start_gives_the_times_until_ready_and_until_a_record_is_acknowledge
 
 @pytest.mark.parametrize("first_values", [None, {}])  # it raises, or lacks its rows
 def test_a_part_that_fails_keeps_its_table_and_the_next_one_is_written(
-    first_values, copied_page, monkeypatch, capsys
+    first_values, copied_pages, monkeypatch, capsys
 ):
     def run(_broker, _sizes, groups):
         made_up = {row.name: 7.0 for row in PARTS["checker"].rows}
@@ -128,10 +149,11 @@ def test_a_part_that_fails_keeps_its_table_and_the_next_one_is_written(
     scenarios = [Scenario(PARTS[name].groups, run, 2, True) for name in ("stalls", "checker")]
     column = columns.kbroker()._replace(prepare=lambda: "kbroker 9.9 (Python)")
     monkeypatch.setattr(command, "SCENARIOS", scenarios)
-    monkeypatch.setattr(command, "PAGE", copied_page)
+    monkeypatch.setattr(command, "REPOSITORY", copied_pages)
     monkeypatch.setattr(command, "_columns", lambda _: [column])
     monkeypatch.setattr(command, "wait_until_quiet", lambda: None)
     monkeypatch.setattr(sys, "argv", ["bench", "--write", "stalls", "checker"])
+    copied_page = copied_pages / USERS_PAGE
     before = copied_page.read_text().split("<!-- checker -->")[0]
     with pytest.raises(SystemExit, match="run pip install"):  # the page would name a wrong version
         command.main()
@@ -140,6 +162,8 @@ def test_a_part_that_fails_keeps_its_table_and_the_next_one_is_written(
     assert capsys.readouterr().err.endswith("failed: stalls\n")
     head, rest = copied_page.read_text().split("<!-- checker -->")
     assert head == before
+    stalls_page = PARTS["stalls"].page
+    assert (copied_pages / stalls_page).read_text() == (REPOSITORY / stalls_page).read_text()
     assert "| time to produce | 2 | 7.00 x (7.00 to 7.00) |" in rest
 
 
