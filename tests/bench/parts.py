@@ -143,7 +143,10 @@ PARTS = {
         f"In a cell, a new producer writes {_FULL.codec_small_records:,} JSON values of 100 B or "
         f"{_FULL.codec_large_records} of 50 KB to one partition, with its default batch size. "
         f"The brokers take turns, after {_FULL.codec_warm_ups} passes of the Java client to warm "
-        "up. The CPU of Apache Kafka's compiler is left out.",
+        "up. The CPU of Apache Kafka's compiler is left out. The median is that of one run of "
+        f"every cell. The {_FULL.codec_candidates} cells with the lowest ratios and the "
+        f"{_FULL.codec_candidates} with the highest then run {_FULL.codec_repeats} more times, and "
+        "only these runs decide the best and the worst.",
         (
             _row("producers.best", "CPU over Apache Kafka's: the best cell", "x"),
             _row("producers.median", "the median cell", "x"),

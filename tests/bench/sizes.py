@@ -36,6 +36,8 @@ class Sizes:
     codec_small_records: int = 10_000  # for one library and codec
     codec_large_records: int = 100
     codec_warm_ups: int = 3  # passes of the first library
+    codec_candidates: int = 3  # for the best cell, and as many for the worst
+    codec_repeats: int = 5  # of each candidate
     searches: int = 300  # by time
     deleted_acls: int = 3_000
     described_groups: int = 2_000
@@ -74,6 +76,8 @@ QUICK = Sizes(
     codec_small_records=500,
     codec_large_records=5,
     codec_warm_ups=0,
+    codec_candidates=1,
+    codec_repeats=2,
     searches=10,
     deleted_acls=100,
     described_groups=100,

@@ -17,7 +17,7 @@ from tests.bench.parts import CONTRIBUTORS_PAGE, GROUPS, PARTS, USERS_PAGE
 from tests.bench.producers import cells
 from tests.bench.rows import KFAKE, OURS, PEER, missed_targets, table
 from tests.bench.scenarios import COMPARISONS, SCENARIOS, Scenario, start
-from tests.bench.sizes import QUICK
+from tests.bench.sizes import QUICK, Sizes
 from tests.bench.workloads import WORKLOADS
 from tests.interop.foreign.environments import find_python
 
@@ -202,15 +202,53 @@ def test_a_run_with_a_refused_record_gives_no_figure(running_broker):
             produce("t", 1, 2_000_000)
 
 
+def collected(results):
+    measured = page.Measured(VERSIONS)
+    for column, found in results:
+        measured.add(column, found)
+    return measured
+
+
+def test_cells_that_are_extreme_only_in_their_first_run_are_not_the_best_or_the_worst():
+    first = {"lucky": 0.1, "cheap": 0.3, "plain": 0.7, "costly": 1.2, "unlucky": 2.4}
+    later = {
+        "lucky": [0.6, 0.1, 0.6],
+        "cheap": [0.3, 0.9, 0.4],
+        "costly": [1.1, 1.3, 0.2],
+        "unlucky": [0.5, 3.0, 0.5],
+    }
+    sizes = Sizes(codec_candidates=2, codec_repeats=3)
+    measured = collected(cells.summarize(first, lambda cell, _runs: later[cell], sizes))
+    assert table(measured.samples, PARTS["producers"].rows).splitlines()[2:] == [
+        "| CPU over Apache Kafka's: the best cell | 3 | 0.40 x (0.30 to 0.90) |",
+        "| the median cell | 1 | 0.70 x |",
+        "| the worst cell | 3 | 1.10 x (0.20 to 1.30) |",
+    ]
+    assert measured.notes == ["The worst of 5 cells is costly."]
+
+
+@pytest.mark.parametrize(("count", "expected"), [(152, [0, 1, 2, 149, 150, 151]), (2, [0, 1])])
+def test_only_the_cells_at_both_ends_are_repeated_and_each_only_once(count, expected):
+    calls = []
+
+    def repeat(cell, runs):
+        calls.append((cell, runs))
+        return [1.0] * runs
+
+    collected(cells.summarize({n: n / 100 for n in reversed(range(count))}, repeat, Sizes()))
+    assert calls == [(cell, 5) for cell in expected]
+
+
 @pytest.mark.slow
 def test_the_producers_part_names_its_worst_cell_and_what_it_did_not_run(tmp_path, monkeypatch):
     (client,) = (each for each in cells.CLIENTS if each.name == "aiokafka")
     missing = client._replace(name="ancient", build=lambda: [find_python("1.0")])
     monkeypatch.setattr(cells, "CLIENTS", [client._replace(codecs=("lz4",)), missing])
     brokers = [columns.kbroker(), columns.kbroker()._replace(name=PEER)]
-    ((_, found),) = cells.compare(brokers, tmp_path, QUICK)
-    assert found.values.keys() == {row.name for row in PARTS["producers"].rows}
-    worst, not_run = found.notes[:2]
+    measured = collected(cells.compare(brokers, tmp_path, QUICK))
+    runs = [len(measured.samples[OURS][row.name]) for row in PARTS["producers"].rows]
+    assert runs == [QUICK.codec_repeats, 1, QUICK.codec_repeats]
+    worst, not_run = measured.notes[:2]
     assert worst.startswith("The worst of 2 cells is aiokafka, codec lz4, ")
     assert "aiokafka with none, gzip, snappy, zstd (not built in); ancient (needs" in not_run
 

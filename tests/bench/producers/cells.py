@@ -28,7 +28,7 @@ from tests.interop.foreign.environments import EnvironmentMissing
 from .clients import CLIENTS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
     from pathlib import Path
 
     from kbroker.compat.brokers import BrokerProcess
@@ -49,6 +49,15 @@ class Values(NamedTuple):
     records: int
 
 
+class Cell(NamedTuple):
+    client: Client
+    codec: str
+    size: str  # of the records: "small" or "large"
+
+    def __str__(self) -> str:
+        return f"{self.client.name}, codec {self.codec}, {self.size} records"
+
+
 def compare(columns: list[Column], folder: Path, sizes: Sizes) -> Results:
     """Print every cell, and yield their summary. Raises ValueError without both brokers."""
     if not {OURS, PEER} <= {each.name for each in columns}:
@@ -60,38 +69,67 @@ def compare(columns: list[Column], folder: Path, sizes: Sizes) -> Results:
     commands, not_run = _build_clients()
     if not commands:
         raise ValueError(f"no client can run: {'; '.join(not_run)}")
-    ratios = {}
     with ExitStack() as running:
         brokers = {each.name: each.new(folder / f"broker-{n}") for n, each in enumerate(columns)}
         for broker in brokers.values():
             running.callback(broker.kill)
             broker.start()
-        for client, command in commands.items():
-            with _program(command) as measure:
-                cells = list(product(client.codecs, inputs))
-                warm_ups = cells[:1] if ratios else cells * sizes.codec_warm_ups
-                for (codec, size), broker in product(warm_ups, brokers.values()):
-                    measure(broker, codec, inputs[size])
-                for codec, size in cells:
-                    used_s = {
-                        name: measure(each, codec, inputs[size]) for name, each in brokers.items()
-                    }
-                    cell = f"{client.name}, codec {codec}, {size} records"
-                    ratios[cell] = used_s[OURS] / used_s[PEER]
-                    shown = ", ".join(f"{name} {each:.3f} CPU-s" for name, each in used_s.items())
-                    print(f"{cell}: {shown}, ratio {ratios[cell]:.2f}", flush=True)
-    yield OURS, _summary(ratios, not_run)
+        run = partial(_run_cells, brokers, commands, inputs)
+        ratios: dict[Cell, float] = {}
+        for client in commands:
+            cells = [Cell(client, codec, size) for codec, size in product(client.codecs, inputs)]
+            warm_ups = cells[:1] if ratios else cells * sizes.codec_warm_ups
+            ratios.update(zip(cells, run(warm_ups, cells), strict=True))
+        yield from summarize(ratios, lambda cell, runs: run([cell], [cell] * runs), sizes)
+    yield OURS, Findings(notes=_caveats(not_run))
 
 
-def _summary(ratios: dict[str, float], not_run: list[str]) -> Findings:
-    picks = {"best": min, "median": median, "worst": max}
-    found = Findings({f"producers.{row}": pick(ratios.values()) for row, pick in picks.items()})
-    found.notes.append(f"The worst of {len(ratios)} cells is {max(ratios, key=ratios.get)}.")
+def summarize(
+    ratios: dict[Cell, float], repeat: Callable[[Cell, int], list[float]], sizes: Sizes
+) -> Results:
+    """Yield the median of the cells' first runs, and each repeated run of the best and the worst.
+
+    A first run is so short that the lowest and the highest ratios are often noise. So they only
+    select the cells to repeat, and are left out of those cells' medians.
+    """
+    ranked = sorted(ratios, key=ratios.__getitem__)
+    candidates = dict.fromkeys(ranked[: sizes.codec_candidates] + ranked[-sizes.codec_candidates :])
+    repeated = {cell: repeat(cell, sizes.codec_repeats) for cell in candidates}
+    best, worst = (pick(repeated, key=lambda cell: median(repeated[cell])) for pick in (min, max))
+    for low, high in zip(repeated[best], repeated[worst], strict=True):
+        yield OURS, Findings({"producers.best": low, "producers.worst": high})
+    note = f"The worst of {len(ratios)} cells is {worst}."
+    yield OURS, Findings({"producers.median": median(ratios.values())}, notes=[note])
+
+
+def _run_cells(
+    brokers: dict[str, BrokerProcess],
+    commands: dict[Client, list[str | Path]],
+    inputs: dict[str, Values],
+    warm_ups: Sequence[Cell],
+    cells: Sequence[Cell],
+) -> list[float]:
+    """Run cells of one client in one process. Print and return the ratio of each of `cells`."""
+    ratios = []
+    with _program(commands[cells[0].client]) as measure:
+        for cell, broker in product(warm_ups, brokers.values()):
+            measure(broker, cell.codec, inputs[cell.size])
+        for cell in cells:
+            values = inputs[cell.size]
+            used_s = {name: measure(each, cell.codec, values) for name, each in brokers.items()}
+            ratios.append(used_s[OURS] / used_s[PEER])
+            shown = ", ".join(f"{name} {each:.3f} CPU-s" for name, each in used_s.items())
+            print(f"{cell}: {shown}, ratio {ratios[-1]:.2f}", flush=True)
+    return ratios
+
+
+def _caveats(not_run: list[str]) -> list[str]:
+    notes = []
     if not_run:
-        found.notes.append(f"Not run: {'; '.join(not_run)}.")
+        notes.append(f"Not run: {'; '.join(not_run)}.")
     if WHY_NOT_COMPILED:
-        found.notes.append(f"kbroker ran without its compiled scanner: {WHY_NOT_COMPILED}.")
-    return found
+        notes.append(f"kbroker ran without its compiled scanner: {WHY_NOT_COMPILED}.")
+    return notes
 
 
 def _build_clients() -> tuple[dict[Client, list[str | Path]], list[str]]:
