@@ -359,8 +359,8 @@ class LogSegment:
     def _add_bookmarks(self, last_offset: int, position: int, size: int) -> None:
         """Remember where a reader goes on after this batch, and after all that are written."""
         bookmarks = self._bookmarks
-        if len(bookmarks) >= BOOKMARKS_MAX:
-            bookmarks.clear()
+        while len(bookmarks) >= BOOKMARKS_MAX:
+            del bookmarks[next(iter(bookmarks))]  # the oldest, whose reader has probably gone on
         if HEADER <= size < _LARGE_BATCH_BYTES:  # the index finds large batches, and prefetches
             bookmarks[last_offset + 1] = position + size
         bookmarks[self._last_offset + 1] = self._size

@@ -1,7 +1,9 @@
 """A segment remembers where sequential readers resume, and finds the same batches as a scan."""
 
 from dataclasses import replace
+from itertools import product
 
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -36,14 +38,16 @@ def test_offset_lookups_match_a_scan_after_appends_and_truncations(steps):
             log.reconcile(segment.truncate_to(keep, NOW_MS))
 
 
-def test_sequential_reads_do_not_consult_the_offset_index(monkeypatch):
+@pytest.mark.parametrize("starts", [[0], [0, 0], range(0, 100, 10)])
+def test_sequential_readers_do_not_consult_the_offset_index(monkeypatch, starts):
     log = new_log()
     append(log, 100)
     segment = log.segments.active
-    segment.locate(0)
+    for start in starts:
+        segment.locate(start)
     monkeypatch.delattr(OffsetIndex, "positions_around")
-    for offset in range(2, 100, 2):
-        assert segment.locate(offset) is not None
+    for progress, start in product(range(2, 100, 2), starts):
+        assert segment.locate(start + progress) is not None
         assert len(segment._bookmarks) <= BOOKMARKS_MAX + 1
     end = segment.size
     append(log, 3)
