@@ -10,18 +10,15 @@ Buffer = bytes | bytearray | memoryview
 
 # The encoding of each number below 128, the common case: indexing beats a call.
 ONE_BYTE: Final = tuple(bytes((value,)) for value in range(128))
+# The same with the bit that says that more bytes follow.
+_FOLLOWED: Final = tuple(bytes((value | 128,)) for value in range(128))
 
 
 def encode_unsigned(value: int) -> bytes:
     """Encode a value in 0..2**32-1 as up to 5 bytes."""
     if value < 128:
         return ONE_BYTE[value]
-    encoded = bytearray()
-    while value > 127:
-        encoded.append(value & 127 | 128)
-        value >>= 7
-    encoded.append(value)
-    return bytes(encoded)
+    return _FOLLOWED[value & 127] + encode_unsigned(value >> 7)
 
 
 def decode_unsigned(buffer: Buffer, position: int) -> tuple[int, int]:
