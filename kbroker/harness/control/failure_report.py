@@ -115,7 +115,7 @@ def _titled(title: str, lines: list[str]) -> list[str]:
 
 def blamed(entry: Entry) -> dict[str, list[str]]:
     """Return each error of a failed request, with the groups and topics that have it."""
-    if entry.errors == ["MEMBER_ID_REQUIRED"] and not entry.faults:
+    if entry.errors == ("MEMBER_ID_REQUIRED",) and not entry.faults:
         return {}  # the first JoinGroup of a member only asks for an id (KIP-394)
     groups, found = entry.named("group"), {}
     for error in entry.errors or [entry.outcome]:

@@ -14,7 +14,7 @@ from __future__ import annotations
 import marshal
 import time
 from collections import defaultdict, deque
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from itertools import chain, starmap
 from operator import attrgetter
@@ -34,6 +34,8 @@ from kbroker.wire.uuids import uuid_text
 from .targets import Target, targets_of
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from kbroker.broker.requests.services import RequestContext
     from kbroker.common.security.principal import Principal
     from kbroker.wire.message import Message
@@ -58,10 +60,9 @@ EMBEDDED_BYTES_MAX: Final = 2048
 Dropped = dict[tuple[int, str], float]
 
 # A Produce with the size of each partition's records in their place. Tuples are cheaper to build.
-_ProducedTopic = tuple[str, bytes, list[tuple[int, int | None]]]
-_Produced = tuple[str | None, int, int, list[_ProducedTopic]]
-# A request as it arrived, with the names of its topic ids: a topic may be gone when it is read.
-_Unconverted = tuple[_Produced | FetchRequest, dict[bytes, str | None]]
+_RecordsSize = tuple[int, int | None]
+_ProducedTopic = tuple[str, bytes, tuple[_RecordsSize, ...]]
+_Produced = tuple[str | None, int, int, tuple[_ProducedTopic, ...]]
 
 # An error's name, the topic or other thing that has it, the partition, and the message.
 FailedPart = tuple[str, str | None, int | None, str]
@@ -83,23 +84,26 @@ class Entry:
     principal: Principal | str
     listener: str
     connection_id: str
-    request: bytes | _Unconverted  # read it with `body` and `targets`
+    request: bytes | _Produced | FetchRequest  # read it with `body` and `targets`
     size_bytes: int
-    errors: list[str]
-    faults: list[int]
+    errors: tuple[str, ...] = ()
+    faults: tuple[int, ...] = ()
     outcome: Literal["pending", "done", "disconnected", "no_response"] = "pending"
     ended_s: float = 0.0  # not noted for a successful Produce, whose arrival is what counts
     was_carried_out: bool = False  # without an error, before a fault discarded the response
     failed_parts: tuple[FailedPart, ...] = ()
     results: tuple[PartitionResult, ...] = ()
     embedded: bytes = b""  # the subscription of a JoinGroup, or the assignment of a SyncGroup
+    # The names of the request's topic ids, until it is converted: a topic may be gone by then.
+    topic_names: tuple[tuple[bytes, str | None], ...] = ()
 
     def convert(self) -> bytes:
         """Serialize the request, unless that is done, and return it."""
         if not isinstance(self.request, bytes):
-            kept, names = self.request
+            kept = self.request
             request = _produce_of(kept) if isinstance(kept, tuple) else kept
-            self.request = _converted(request, self.version, names.get)
+            self.request = _converted(request, self.version, dict(self.topic_names).get)
+            self.topic_names = ()
         return self.request
 
     @property
@@ -134,12 +138,20 @@ class Entry:
             "principal": str(self.principal),
             "listener": self.listener,
             "outcome": self.outcome,
-            "errors": self.errors,
-            "faults": self.faults,
+            "errors": list(self.errors),
+            "faults": list(self.faults),
             "body": self.body,
             "groups": self.named("group"),
             "topics": self.named("topic"),
         }
+
+
+@dataclass(slots=True)
+class _OfApi:
+    """The entries of one API, oldest first."""
+
+    entries: deque[Entry] = field(default_factory=deque)
+    size_bytes: int = 0
 
 
 class Journal:
@@ -147,30 +159,31 @@ class Journal:
 
     def __init__(self) -> None:
         self.dropped: Dropped = {}
-        self._by_api: dict[str, deque[Entry]] = defaultdict(deque)
-        self._bytes_by_api: dict[str, int] = defaultdict(int)
+        self._by_api: dict[str, _OfApi] = defaultdict(_OfApi)
         self._size_bytes = 0
 
     def add(self, entry: Entry) -> None:
         """Add an entry from `new_entry`, and drop old ones beyond the limits."""
-        api, size_bytes = entry.api, entry.size_bytes
-        entries = self._by_api[api]
-        if len(entries) == ENTRIES_MAX:
-            self._drop_oldest(api)
+        of_api, size_bytes = self._by_api[entry.api], entry.size_bytes
+        if len(of_api.entries) == ENTRIES_MAX:
+            self._drop_oldest(of_api)
         while self._size_bytes and self._size_bytes + size_bytes > BYTES_MAX:
-            self._drop_oldest(max(self._bytes_by_api, key=self._bytes_by_api.__getitem__))
-        entries.append(entry)
-        self._bytes_by_api[api] += size_bytes
+            self._drop_oldest(max(self._by_api.values(), key=attrgetter("size_bytes")))
+        of_api.entries.append(entry)
+        of_api.size_bytes += size_bytes
         self._size_bytes += size_bytes
 
-    def _drop_oldest(self, api: str) -> None:
-        entry = self._by_api[api].popleft()
-        self._bytes_by_api[api] -= entry.size_bytes
+    def _drop_oldest(self, of_api: _OfApi) -> None:
+        entry = of_api.entries.popleft()
+        of_api.size_bytes -= entry.size_bytes
         self._size_bytes -= entry.size_bytes
-        self.dropped[entry.node, api] = entry.time_s
+        self.dropped[entry.node, entry.api] = entry.time_s
+
+    def _entries(self) -> Iterator[Entry]:
+        return chain.from_iterable(each.entries for each in self._by_api.values())
 
     def newest(self, api: str) -> Entry:
-        return self._by_api[api][-1]
+        return self._by_api[api].entries[-1]
 
     def find(self, wanted: Filter, failed: bool | None, last: int | None = None) -> list[Entry]:
         """Return the logged requests that match `wanted`, or the `last` ones, oldest first.
@@ -179,7 +192,7 @@ class Journal:
         """
         found = [
             entry
-            for entry in chain.from_iterable(self._by_api.values())
+            for entry in self._entries()
             if wanted.accepts(entry.api, entry.node, entry.client_id)
             and failed in (None, entry.has_failed)
             and wanted.among(entry.targets)
@@ -189,7 +202,7 @@ class Journal:
 
     def hand_over(self) -> tuple[list[PackedEntry], Dropped]:
         """Empty the journal, and return the arguments for `take_over` of another one."""
-        content = list(map(Entry.packed, chain.from_iterable(self._by_api.values()))), self.dropped
+        content = list(map(Entry.packed, self._entries())), self.dropped
         self.clear()
         return content
 
@@ -202,36 +215,33 @@ class Journal:
     def clear(self) -> None:
         self.dropped = {}
         self._by_api.clear()
-        self._bytes_by_api.clear()
         self._size_bytes = 0
 
 
 def new_entry(api: str, request: Any, ctx: RequestContext, topic_name: TopicName) -> Entry:
     """Build the entry of a request that has just arrived."""
-    names: dict[bytes, str | None] = {}
-    kept: tuple[_Produced | FetchRequest, int] | None = None
-    if type(request) is ProduceRequest:
-        kept = _keep_produce(request, topic_name, names)
-    elif type(request) is FetchRequest:
-        kept = _keep_fetch(request, topic_name, names)
-    content = (kept[0], names) if kept else _converted(request, ctx.api_version, topic_name)
-    connection = ctx.connection
+    connection, client_id = ctx.connection, ctx.client_id
     entry = Entry(
         time.time(),
         ctx.services.node_id,
         api,
         ctx.api_version,
-        ctx.client_id,
+        client_id,
         connection.principal,
         connection.listener,
         connection.connection_id,
-        content,
-        ENTRY_BYTES + len(ctx.client_id or "") + (kept[1] if kept else len(content)),
-        [],
-        [],
+        b"",
+        ENTRY_BYTES + len(client_id or ""),
     )
-    if api == "JoinGroup" and request.protocols:
+    if type(request) is ProduceRequest:
+        _keep_produce(entry, request, topic_name)
+    elif type(request) is FetchRequest:
+        _keep_fetch(entry, request, topic_name)
+    elif api == "JoinGroup" and request.protocols:
         entry.embedded = bytes(request.protocols[0].metadata[:EMBEDDED_BYTES_MAX])
+    if not entry.request:
+        entry.request = _converted(request, entry.version, topic_name)
+        entry.size_bytes += len(entry.request)
     return entry
 
 
@@ -241,24 +251,23 @@ def _converted(request: Message, version: int, topic_name: TopicName) -> bytes:
     return marshal.dumps((marshal.dumps(body_of(request, version)), targets))
 
 
-def _keep_produce(
-    request: ProduceRequest, topic_name: TopicName, names: dict[bytes, str | None]
-) -> tuple[_Produced, int] | None:
-    """Return the request's fields without its records and their size, or None if it is large."""
-    topics, items = [], 0
+def _keep_produce(entry: Entry, request: ProduceRequest, topic_name: TopicName) -> None:
+    """Give the entry the request's fields without its records, unless it is large."""
+    topics: tuple[_ProducedTopic, ...] = ()
+    items = 0
     for topic in request.topic_data:
         items += 1 + len(topic.partition_data)
         if items > UNCONVERTED_ITEMS_MAX or len(topic.name) > TEXT_MAX:
-            return None
+            return
         if not topic.name:
-            names[topic.topic_id] = topic_name(topic.topic_id)
-        sizes = []
+            entry.topic_names += ((topic.topic_id, topic_name(topic.topic_id)),)
+        sizes: tuple[_RecordsSize, ...] = ()
         for each in topic.partition_data:  # in Python 3.11, a comprehension costs a call
             records = each.records
-            sizes.append((each.index, None if records is None else len(records)))
-        topics.append((topic.name, topic.topic_id, sizes))
-    size_bytes = items * UNCONVERTED_ITEM_BYTES + len(request.transactional_id or "")
-    return (request.transactional_id, request.acks, request.timeout_ms, topics), size_bytes
+            sizes += ((each.index, None if records is None else len(records)),)
+        topics += ((topic.name, topic.topic_id, sizes),)
+    entry.request = (request.transactional_id, request.acks, request.timeout_ms, topics)
+    entry.size_bytes += items * UNCONVERTED_ITEM_BYTES + len(request.transactional_id or "")
 
 
 def _produce_of(kept: _Produced) -> ProduceRequest:
@@ -274,20 +283,19 @@ def _produce_of(kept: _Produced) -> ProduceRequest:
     return request
 
 
-def _keep_fetch(
-    request: FetchRequest, topic_name: TopicName, names: dict[bytes, str | None]
-) -> tuple[FetchRequest, int] | None:
-    """Return the request and its size if it is small enough to log unconverted, or else None."""
+def _keep_fetch(entry: Entry, request: FetchRequest, topic_name: TopicName) -> None:
+    """Give the entry the request itself, unless it is large."""
     if request.forgotten_topics_data or request.cluster_id or len(request.rack_id) > TEXT_MAX:
-        return None
+        return
     items = 0
     for topic in request.topics:
         items += 1 + len(topic.partitions)
         if items > UNCONVERTED_ITEMS_MAX or len(topic.topic) > TEXT_MAX:
-            return None
+            return
         if not topic.topic:
-            names[topic.topic_id] = topic_name(topic.topic_id)
-    return request, items * UNCONVERTED_ITEM_BYTES
+            entry.topic_names += ((topic.topic_id, topic_name(topic.topic_id)),)
+    entry.request = request
+    entry.size_bytes += items * UNCONVERTED_ITEM_BYTES
 
 
 def body_of(request: Message, version: int) -> Fields:
@@ -342,8 +350,9 @@ def _fields(kind: Any, oldest_version: int) -> list[tuple[str, bool]]:
     ]
 
 
-def note_errors(response: Any, names: list[str]) -> None:
-    """Add the name of each error code in a response to `names`, unless it is there already."""
+def with_errors(names: tuple[str, ...], response: Any) -> tuple[str, ...]:
+    """Return `names`, followed by the name of each other error code in a response."""
     for code in error_codes(response):
         if (name := ErrorCode(code).name) not in names:
-            names.append(name)
+            names += (name,)
+    return names

@@ -28,16 +28,16 @@ def note_failure(entry: Entry, error: BaseException) -> None:
     elif isinstance(error, Exception):
         code = error.code if isinstance(error, RequestError) else ErrorCode.UNKNOWN_SERVER_ERROR
         entry.outcome = "done"
-        entry.errors.append(code.name)
+        entry.errors += (code.name,)
 
 
 async def discard(response: Awaitable[Any], entry: Entry, topic_name: TopicName) -> None:
     """Wait for a response that a fault keeps from the client, and note what the request did."""
-    served = replace(entry, errors=[])
+    served = replace(entry, errors=())
     try:
         note_response(served, await response, topic_name)
     except RequestError as error:
-        entry.errors.append(error.code.name)
+        entry.errors += (error.code.name,)
         return
     entry.was_carried_out = not served.errors
     if entry.api == "Produce":  # the other results are what a client has received

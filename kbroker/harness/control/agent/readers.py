@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from functools import partial
+from operator import attrgetter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.clock import monotonic_s
@@ -54,13 +55,7 @@ class Readers:
         self._readers: dict[int, _Reader] = {}
 
     def heard(self, request: FetchRequest, ctx: RequestContext, topic_name: TopicName) -> None:
-        key = id(ctx.connection)
-        known = self._readers.pop(key, None)
-        reader = self._readers[key] = known or _Reader(ctx.connection)
-        if known is None:
-            ctx.connection.when_lost("readers", partial(self._forget, key))
-        if len(self._readers) > CONNECTIONS_MAX:
-            del self._readers[next(iter(self._readers))]
+        reader = self._readers.get(id(ctx.connection)) or self._add(ctx.connection)
         reader.session_id = request.session_id if request.session_epoch > 0 else 0
         time_s = reader.time_s = monotonic_s()
         fetches, client_id = reader.fetches, ctx.client_id or ""
@@ -69,8 +64,16 @@ class Readers:
             for each in topic.partitions:
                 if ctx.services.partitions.get(name, each.partition) is not None:
                     where, offset = (name, each.partition), each.fetch_offset
-                    first = fetches[where][2] if where in fetches else offset
-                    fetches[where] = (client_id, time_s, first, offset)
+                    last = fetches.get(where)
+                    fetches[where] = (client_id, time_s, last[2] if last else offset, offset)
+
+    def _add(self, connection: ConnectionInfo) -> _Reader:
+        if len(self._readers) == CONNECTIONS_MAX:
+            silent = min(self._readers.values(), key=attrgetter("time_s"))
+            self._forget(id(silent.connection))
+        reader = self._readers[id(connection)] = _Reader(connection)
+        connection.when_lost("readers", partial(self._forget, id(connection)))
+        return reader
 
     def _forget(self, key: int) -> None:
         self._readers.pop(key, None)

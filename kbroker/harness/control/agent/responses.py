@@ -6,7 +6,7 @@ import time
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.harness.control.journal import EMBEDDED_BYTES_MAX, ITEMS_MAX, TEXT_MAX, note_errors
+from kbroker.harness.control.journal import EMBEDDED_BYTES_MAX, ITEMS_MAX, TEXT_MAX, with_errors
 from kbroker.harness.control.targets import index_of, topic_of
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchResponse
@@ -54,7 +54,7 @@ def note_response(entry: Entry, response: Any, topic_name: TopicName) -> None:
             entry.embedded = bytes(response.assignment[:EMBEDDED_BYTES_MAX])
     entry.ended_s = time.time()
     if has_errors:
-        note_errors(response, entry.errors)
+        entry.errors = with_errors(entry.errors, response)
         if entry.errors:
             entry.failed_parts = tuple(islice(_failed_parts(response, None, topic_name), ITEMS_MAX))
 

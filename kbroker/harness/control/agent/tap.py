@@ -83,46 +83,44 @@ class Tap:
         self.members = Members(self._network)
         self.readers = Readers(self._network)
         for api in apis_of(services.config.release):
-            hook: Intercept = partial(self._intercept, api, api.name, topic_name)
+            hook = self._hook(api, topic_name)
             dispatcher.intercept(api.key, self.around(api, hook) if self.around else hook)
 
-    def _intercept(
-        self,
-        api: Api,
-        name: str,
-        topic_name: TopicName,
-        request: Message,
-        ctx: RequestContext,
-        handle: Handle,
-    ) -> Result:
-        if ctx.connection.principal is CONTROL:
-            return handle(request, ctx)
-        is_internal = ctx.client_id in _INTERNAL_CLIENTS
-        rules = self._rules_for(name, ctx) if self.rules else []
-        if is_internal and not rules and not self.pause.is_on:
-            return handle(request, ctx)
-        entry = new_entry(name, request, ctx, topic_name)
-        if not is_internal:
-            self.journal.add(entry)
-            if type(request) is FetchRequest:
-                self.readers.heard(request, ctx, topic_name)
-            elif type(request) is not ProduceRequest:
-                self.members.heard(request, ctx)
-        try:
-            if self.is_refusing and not is_internal:
-                self._disconnect(ctx)
-            if self.rules or self.scout or self.pause.is_on:
-                handle = self._disturbed(api, topic_name, rules, entry, request, ctx, handle)
-            result = handle(request, ctx)
-        except BaseException as error:
-            note_failure(entry, error)
-            raise
-        if type(result) is CoroutineType:
-            return self._wait_and_note(result, entry, topic_name)
-        if isinstance(result, DelayedOperation):
-            return DelayedOutcome(result, entry, self.pause, topic_name)
-        note_response(entry, result, topic_name)
-        return result
+    def _hook(self, api: Api, topic_name: TopicName) -> Intercept:
+        """Return the hook for one API. A closure costs each request less than a `partial` does."""
+        name = api.name
+
+        def intercept(request: Message, ctx: RequestContext, handle: Handle) -> Result:
+            if ctx.connection.principal is CONTROL:
+                return handle(request, ctx)
+            is_internal = ctx.client_id in _INTERNAL_CLIENTS
+            rules = self._rules_for(name, ctx) if self.rules else []
+            if is_internal and not rules and not self.pause.is_on:
+                return handle(request, ctx)
+            entry = new_entry(name, request, ctx, topic_name)
+            if not is_internal:
+                self.journal.add(entry)
+                if type(request) is FetchRequest:
+                    self.readers.heard(request, ctx, topic_name)
+                elif type(request) is not ProduceRequest:
+                    self.members.heard(request, ctx)
+            try:
+                if self.is_refusing and not is_internal:
+                    self._disconnect(ctx)
+                if self.rules or self.scout or self.pause.is_on:
+                    handle = self._disturbed(api, topic_name, rules, entry, request, ctx, handle)
+                result = handle(request, ctx)
+            except BaseException as error:
+                note_failure(entry, error)
+                raise
+            if type(result) is CoroutineType:
+                return self._wait_and_note(result, entry, topic_name)
+            if isinstance(result, DelayedOperation):
+                return DelayedOutcome(result, entry, self.pause, topic_name)
+            note_response(entry, result, topic_name)
+            return result
+
+        return intercept
 
     def _rules_for(self, api: str, ctx: RequestContext) -> list[tuple[int, FaultRule]]:
         """Return the rules that match a request's API, node and client."""
@@ -213,7 +211,7 @@ class Tap:
         """
 
         async def apply(rule_id: int, rule: FaultRule, hit: int = 1) -> None:
-            entry.faults.append(rule_id)
+            entry.faults += (rule_id,)
             await self._precede(rule_id, hit, rule, refusals, request, ctx)
             await self._fail(api, rule, refusals, entry, proceed, ctx)
 

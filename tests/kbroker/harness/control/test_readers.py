@@ -19,3 +19,13 @@ async def test_the_fetches_of_a_connection_are_released_when_it_closes():
     assert sys.getrefcount(client) > references
     client.lost()
     assert sys.getrefcount(client) == references
+
+
+async def test_beyond_the_limit_the_connection_that_was_silent_longest_is_forgotten(monkeypatch):
+    monkeypatch.setattr("kbroker.harness.control.agent.readers.CONNECTIONS_MAX", 2)
+    readers = Readers(ControlledNetwork(MemoryNetwork()))
+    first, second, third = connection(), connection(), connection()
+    services, request = new_services(), request_for.fetch("t", 0)
+    for client in (first, second, first, third):
+        readers.heard(request, RequestContext(services, client, 1, 11, 1, "c"), {}.get)
+    assert readers._readers.keys() == {id(first), id(third)}

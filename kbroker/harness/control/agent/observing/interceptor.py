@@ -87,7 +87,7 @@ class Interceptor:
             try:
                 return hook(request, ctx, partial(self._serve, api, watch, handle))
             finally:
-                self._guard(api, self._note_faults, api, watch)
+                self._guard(api, self._note_entry, api, watch)
 
         return follow(call, partial(self._guard, api, self._end, api, watch))
 
@@ -96,8 +96,8 @@ class Interceptor:
         watch.note_failure(api, response, failure)
         watch.note_fencing(response, failure)
 
-    def _note_faults(self, api: str, watch: Watch[Any]) -> None:
-        watch.faults = self._journal.newest(api).faults
+    def _note_entry(self, api: str, watch: Watch[Any]) -> None:
+        watch.entry = self._journal.newest(api)
 
     def _serve(
         self, api: str, watch: Watch[Any], handle: Handle, request: Any, ctx: RequestContext

@@ -10,7 +10,7 @@ from kbroker.broker.requests.results import AWAITABLE
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.common.clock import monotonic_s
 from kbroker.harness.check.events import LOST, Failed, Fenced, Greeted, Origin, Place
-from kbroker.harness.control.journal import note_errors
+from kbroker.harness.control.journal import with_errors
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import Message
 
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.services import RequestContext
     from kbroker.controller.image.parts import TopicImage
     from kbroker.harness.check.events import Event
+    from kbroker.harness.control.journal import Entry
 
     from .observer import Observer
 
@@ -43,7 +44,12 @@ class Watch(Generic[RequestT]):
         self.observer = observer
         self.request = request
         self.ctx = ctx
-        self.faults: list[int] = []
+        self.entry: Entry | None = None  # in the journal, once the request has reached it
+
+    @property
+    def faults(self) -> tuple[int, ...]:
+        """The fault rules that have hit the request so far."""
+        return () if self.entry is None else self.entry.faults
 
     def arrived(self) -> None:
         """Inspect the request on arrival, before the broker can modify it."""
@@ -91,7 +97,7 @@ class Watch(Generic[RequestT]):
             int(self.ctx.api_key),
             self.ctx.api_version,
             listener=connection.listener,
-            faults=tuple(self.faults),
+            faults=self.faults,
         )
 
     def topic(self, entry: Any) -> TopicImage | None:
@@ -140,11 +146,9 @@ def _follow_response(response: Any, ended: Ended) -> Message | None:
     return response if isinstance(response, Message) else None
 
 
-def _failures(response: Any, failure: str | None) -> list[str]:
-    failures = [failure] if failure else []
-    if response is not None:
-        note_errors(response, failures)
-    return failures
+def _failures(response: Any, failure: str | None) -> tuple[str, ...]:
+    failures = (failure,) if failure else ()
+    return failures if response is None else with_errors(failures, response)
 
 
 def _failure(error: BaseException) -> str:

@@ -12,7 +12,7 @@ from tests.kbroker.drills.run.sandboxes import empty_sandbox
 
 def failed(ago_s, client_id, api, error, topics):
     request = marshal.dumps((marshal.dumps({}), [(None, each, None, None) for each in topics]))
-    return Entry(time.time() - ago_s, 1, api, 0, client_id, "", "", "", request, 1, [error], [])
+    return Entry(time.time() - ago_s, 1, api, 0, client_id, "", "", "", request, 1, (error,))
 
 
 async def test_only_the_services_unusual_errors_of_the_round_are_named_and_each_once():
