@@ -1,12 +1,16 @@
-"""Keeps the variables that are meant for the user's own Python from breaking kbroker's."""
+"""Handles Python's own variables, so that those meant for the user's do not break kbroker's."""
 
 from __future__ import annotations
 
 import os
+import sys
 from typing import Final
 
 # With these, Python writes more to standard error than a pipe holds.
 _TRACING: Final = ("PYTHONDEBUG", "PYTHONMALLOCSTATS", "PYTHONPROFILEIMPORTTIME", "PYTHONVERBOSE")
+JIT_VARIABLE: Final = "PYTHON_JIT"  # Python reads it only at its start, and if it has a JIT
+# CPython calls its JIT experimental, so this names only where the broker is tested with it.
+IS_JIT_TESTED: Final = sys.platform == "linux" and sys.version_info[:2] == (3, 15)
 
 
 def is_tracing() -> bool:
@@ -14,9 +18,14 @@ def is_tracing() -> bool:
     return any(map(os.environ.get, _TRACING))
 
 
-def quiet_environment() -> dict[str, str]:
-    """Return the variables for a Python whose standard error is read only after a failure."""
-    return {name: text for name, text in os.environ.items() if name not in _TRACING}
+def template_environment() -> dict[str, str]:
+    """Return the variables for a template of brokers, which runs no command of the user.
+
+    It does not trace, because its standard error is read only after a failure. It uses a tested
+    JIT, unless the user has set the variable for that.
+    """
+    quiet = {name: text for name, text in os.environ.items() if name not in _TRACING}
+    return {JIT_VARIABLE: "1", **quiet} if IS_JIT_TESTED else quiet
 
 
 def exit_without_prompt(status: int) -> None:

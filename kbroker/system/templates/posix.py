@@ -17,7 +17,7 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, NoReturn
 
-from kbroker.system.python import is_tracing, quiet_environment
+from kbroker.system.python import is_tracing, template_environment
 from kbroker.system.tuning import begin_start, end_start, share_objects_with_forks
 
 assert sys.platform != "win32"
@@ -136,7 +136,7 @@ def _spawn(command: Sequence[str], control: _socket.socket, words: int) -> int:
     return os.posix_spawn(
         command[0],
         list(command),
-        quiet_environment(),
+        template_environment(),
         # This order overwrites no descriptor that is still needed, even if 0 to 2 were free.
         file_actions=[
             (os.POSIX_SPAWN_DUP2, control.fileno(), 0),

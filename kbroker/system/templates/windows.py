@@ -24,7 +24,7 @@ import win32pipe
 
 from kbroker.system import streams
 from kbroker.system.processes import windows as processes
-from kbroker.system.python import quiet_environment
+from kbroker.system.python import template_environment
 from kbroker.system.tuning import end_start
 
 if TYPE_CHECKING:
@@ -57,7 +57,7 @@ class TemplateProcess:
         self._words, their_words = _System.pipe()
         theirs = (their_control, _System.open("nul", os.O_WRONLY), their_words)
         try:
-            self._process = processes.start_python(command, quiet_environment(), theirs)
+            self._process = processes.start_python(command, template_environment(), theirs)
         except OSError:
             _System.close(self._control)
             _System.close(self._words)
