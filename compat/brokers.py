@@ -234,8 +234,10 @@ class Kbroker(BrokerProcess):
         release: Release | None = None,
         options: list[str] | None = None,
         python: str = sys.executable,
+        environment: Mapping[str, str] | None = None,
     ) -> None:
         super().__init__(folder, settings)
+        self.environment = dict(environment or {})  # added to that of this process
         self._release = release or apache.chosen()
         self.python = python
         self._options = options or []
@@ -274,7 +276,10 @@ class Kbroker(BrokerProcess):
             command += ["--data", str(self.data)]
         for key, value in self.settings.items():
             command += ["--set", f"{key}={value}"]
-        return subprocess.Popen(command, cwd=IMPORT_ROOT, stdout=subprocess.PIPE, stderr=log)
+        environment = os.environ | self.environment
+        return subprocess.Popen(
+            command, cwd=IMPORT_ROOT, env=environment, stdout=subprocess.PIPE, stderr=log
+        )
 
     def _await_ready(self, deadline: float) -> None:
         assert self._process is not None

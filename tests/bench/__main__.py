@@ -134,6 +134,8 @@ def _columns(arguments: argparse.Namespace) -> list[Column]:
     found = {"kbroker": columns.kbroker(), "apache": columns.apache_kafka()}
     if arguments.kfake or arguments.write:
         found["kfake"] = columns.kfake()
+    if with_jit := columns.kbroker_with_jit():
+        found["jit"] = with_jit
     if arguments.python:
         found["python"] = columns.kbroker(arguments.python)
     found |= {each.name: each for each in map(columns.command, arguments.command)}

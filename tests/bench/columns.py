@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import shlex
 import shutil
 import sys
@@ -12,9 +13,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat import apache
 from kbroker.compat.brokers import ApacheKafka, CommandBroker, Kbroker
+from kbroker.system.python import IS_JIT_TESTED, JIT_VARIABLE
 from tests.bench.load import output_of
 from tests.bench.parts import GROUPS
-from tests.bench.rows import KFAKE, OURS, PEER
+from tests.bench.rows import KFAKE, OURS, OURS_WITH_JIT, PEER
 from tests.interop.foreign.environments import CACHE, go
 
 if TYPE_CHECKING:
@@ -35,6 +37,7 @@ _OF_KFAKE = frozenset(
     | {"produce-50", "fetch-50", "metadata-50", "growth-partitions", "growth-connections"}
     | {"fresh-test"}
 )
+_WITH_JIT = frozenset({"produce-50", "fetch-50", "metadata-50", "journal"})
 
 
 class Column(NamedTuple):
@@ -70,6 +73,14 @@ def kbroker(python: str | None = None) -> Column:
     return Column(f"{OURS}-{version}", new, groups, prepare, python)
 
 
+def kbroker_with_jit() -> Column | None:
+    """Describe this checkout with CPython's JIT, if the running Python has a tested one."""
+    if not (IS_JIT_TESTED and sys._jit.is_available()) or sys._jit.is_enabled():
+        return None
+    new = partial(Kbroker, settings=SETTINGS, environment={JIT_VARIABLE: "1"})
+    return Column(OURS_WITH_JIT, new, _WITH_JIT, lambda: f"`{JIT_VARIABLE}=1` in the JIT's column")
+
+
 def kfake() -> Column:
     """Describe franz-go's fake broker, which keeps its records in memory."""
     program = str(CACHE / KFAKE)
@@ -100,4 +111,5 @@ def python_path(text: str) -> str:
 def _compile_bytecode(python: str) -> str:
     """Compile kbroker as pip does, despite PYTHONDONTWRITEBYTECODE. Return the versions."""
     output_of(python, "-m", "compileall", "-q", *_PACKAGES)
-    return f"{output_of(python, '-m', 'kbroker', '--version')} ({output_of(python, '-V')})"
+    setting = f", {JIT_VARIABLE}={os.environ[JIT_VARIABLE]}" if JIT_VARIABLE in os.environ else ""
+    return f"{output_of(python, '-m', 'kbroker', '--version')} ({output_of(python, '-V')}{setting})"

@@ -158,7 +158,7 @@ PARTS = {
         "carries one record. Apache Kafka is measured after its compiler has become idle.",
         (
             *_requests("produce-50", "Produce, `acks=1`", 35_000, 1.2),
-            *_requests("fetch-50", "Fetch at advancing offsets", None, 1),
+            *_requests("fetch-50", "Fetch at advancing offsets", None, 1.2),
             *_requests("metadata-50", "Metadata of 10 partitions", None, 1.5),
         ),
     ),

@@ -11,7 +11,9 @@ if TYPE_CHECKING:
 
 PEER = "Apache Kafka"
 OURS = "kbroker"
+OURS_WITH_JIT = "kbroker with JIT"
 KFAKE = "kfake"
+_RATIO_TITLES = {OURS: "ratio", OURS_WITH_JIT: "ratio with JIT"}
 
 Samples = dict[str, dict[str, list[float]]]  # column -> row name -> one value for each run
 
@@ -34,14 +36,14 @@ def table(samples: Samples, rows: Sequence[Row]) -> str:
     """Format the measured rows in Markdown, with each column's median and range."""
     names = {row.name for row in rows}
     columns = [column for column, values in samples.items() if names & values.keys()]
-    is_compared = OURS in columns and PEER in columns
-    lines = [["measurement", "runs", *columns, *["ratio"] * is_compared]]
+    compared = [each for each in _RATIO_TITLES if each in columns and PEER in columns]
+    lines = [["measurement", "runs", *columns, *map(_RATIO_TITLES.get, compared)]]
     for row in rows:
         values = [samples[column].get(row.name, []) for column in columns]
         if any(values):
             cells = [row.title, str(max(map(len, values))), *(_cell(row, each) for each in values)]
-            ratio = _ratio(samples, row)
-            lines.append(cells + ["" if ratio is None else f"{ratio:.2f}"] * is_compared)
+            ratios = (_ratio(samples, row, each) for each in compared)
+            lines.append(cells + ["" if each is None else f"{each:.2f}" for each in ratios])
     header, *body = ("| " + " | ".join(line) + " |" for line in lines)
     return "\n".join([header, "|" + "---|" * len(lines[0]), *body])
 
@@ -61,8 +63,8 @@ def missed_targets(samples: Samples, rows: Sequence[Row]) -> list[str]:
     return missed
 
 
-def _ratio(samples: Samples, row: Row) -> float | None:
-    ours, peer = (samples.get(column, {}).get(row.name) for column in (OURS, PEER))
+def _ratio(samples: Samples, row: Row, column: str = OURS) -> float | None:
+    ours, peer = (samples.get(each, {}).get(row.name) for each in (column, PEER))
     if not ours or not peer or median(peer) <= 0 or row.unit == "x":
         return None
     return median(ours) / median(peer)

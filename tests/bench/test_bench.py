@@ -15,7 +15,7 @@ from tests.bench.exchanges import Client
 from tests.bench.findings import Findings, distribution, percentile
 from tests.bench.parts import CONTRIBUTORS_PAGE, GROUPS, PARTS, USERS_PAGE
 from tests.bench.producers import cells
-from tests.bench.rows import KFAKE, OURS, PEER, missed_targets, table
+from tests.bench.rows import KFAKE, OURS, OURS_WITH_JIT, PEER, missed_targets, table
 from tests.bench.scenarios import COMPARISONS, SCENARIOS, Scenario, start
 from tests.bench.sizes import QUICK, Sizes
 from tests.bench.workloads import WORKLOADS
@@ -71,6 +71,10 @@ def test_a_table_has_medians_ranges_and_ratios_and_missed_targets_are_named():
         "consume 1 GB: 0.5 times Apache Kafka's, and the target is 1",
     ]
     assert missed_targets(samples | {OURS: {"consume.rate": [0.0]}}, rows)
+    with_jit = samples | {OURS_WITH_JIT: {"consume.rate": [8.0]}}
+    header, *_, last = table(with_jit, rows).splitlines()
+    assert header.endswith("| kbroker with JIT | ratio | ratio with JIT |")
+    assert last == "| consume 1 GB | 1 | 5.0 MB/s | 10.0 MB/s | 8.0 MB/s | 0.50 | 0.80 |"
 
 
 @pytest.mark.parametrize("path", PAGES)

@@ -80,7 +80,9 @@ def _lookups_s(connection: HTTPConnection, count: int) -> float:
 
 @contextmanager
 def beside(broker: Kbroker, *options: str, name: str = "web") -> Iterator[Kbroker]:
-    other = Kbroker(broker.folder / name, broker.settings, options=list(options))
+    other = Kbroker(
+        broker.folder / name, broker.settings, options=list(options), environment=broker.environment
+    )
     other.start()
     try:
         yield other
