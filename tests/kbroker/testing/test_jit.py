@@ -19,12 +19,12 @@ def new_template():
 
 
 def variables_of_new_processes(known):
-    """Return what each process was started with. A fork shows that of its template."""
+    """Return the value with which each process was started."""
     new = set(psutil.Process().children(recursive=True)) - known
     return [each.environ().get("PYTHON_JIT") for each in new]
 
 
-@needs_posix
+@needs_posix("a fork, which shows the environment of its template")
 @pytest.mark.usefixtures("new_template")
 @pytest.mark.parametrize(
     ("is_tested", "users_value", "expected"),
