@@ -277,7 +277,8 @@ PARTS = {
         ),
     ),
     "fixtures": Part(
-        f"The state that is reset has 10 topics and 10,000 records. {_PAIRED}",
+        f"The state that is reset has 10 topics and 10,000 records. {_PAIRED} Both have the JIT "
+        "on, or both off. The rows from `broker()` to restore use the fixtures' default.",
         (
             *_cost("journal", "`--control`", 1.15),
             _row("journal.batch", "CPU of a Produce of 16 KB with `--control`", "x", limit=1.15),
