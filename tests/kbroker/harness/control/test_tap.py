@@ -99,19 +99,24 @@ async def test_a_long_poll_a_replicated_write_and_a_follower_wait_without_a_task
 async def test_an_entry_that_is_read_later_shows_the_request_as_it_arrived(
     leader, is_fetch, version, partitions
 ):
+    leader.add("u")
     if is_fetch:
         message = request(*(wanted(index=index) for index in range(partitions)))
+        message.topics[:0] = request(wanted(), topic="u").topics
     else:
         message = write(*range(partitions), acks=1)
         message.topic_data[0].topic_id = topic_id("t")
         message.topic_data[0].partition_data[1].records = None
+        message.topic_data[:0] = write(topic="u").topic_data
+        message.topic_data[0].topic_id = topic_id("u")
     frame = frame_of(message, version)
     leader.dispatcher.dispatch(frame, connection())
     leader.services.image.topics_by_id.clear()
     (entry,) = leader.entries()
     arrived = codec.decode(type(message), version, codec.encode(message, version))
     assert entry["body"] == body_of(arrived, version)
-    assert entry["targets"] == [(None, "t", index, None) for index in range(partitions)][:ITEMS_MAX]
+    targets = [(None, "u", 0, None), *((None, "t", index, None) for index in range(partitions))]
+    assert entry["targets"] == targets[:ITEMS_MAX]
     assert entry["errors"] == ["UNKNOWN_TOPIC_OR_PARTITION"]
 
 
