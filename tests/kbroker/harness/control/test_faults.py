@@ -52,8 +52,8 @@ def test_fault_rules_apply_in_order_and_only_to_matching_requests(kafka, clients
 
 
 def test_an_error_for_one_partition_leaves_the_rest_of_a_produce_served(kafka):
-    kafka.faults.add(topic="t", partition=0, error="NOT_ENOUGH_REPLICAS")
-    kafka.faults.add(topic="t", partition=2, error="INVALID_RECORD")
+    first = kafka.faults.add(topic="t", partition=0, error="NOT_ENOUGH_REPLICAS")
+    second = kafka.faults.add(topic="t", partition=2, error="INVALID_RECORD")
     batch = build_batch([NewRecord(1, None, b"v")])
     data = [PartitionProduceData(index=index, records=batch) for index in range(3)]
     request = ProduceRequest(acks=-1, topic_data=[TopicProduceData(name="t", partition_data=data)])
@@ -61,6 +61,7 @@ def test_an_error_for_one_partition_leaves_the_rest_of_a_produce_served(kafka):
     errors = {each.index: ErrorCode(each.error_code).name for each in topic.partition_responses}
     assert errors == {0: "NOT_ENOUGH_REPLICAS", 1: "NONE", 2: "INVALID_RECORD"}
     assert [each.partition for each in kafka.records("t")] == [1]
+    assert [each.faults for each in kafka.requests(api="Produce")] == [[first.id, second.id]]
 
 
 def test_a_fault_for_one_partition_leaves_the_rest_of_an_offset_request_served(kafka, clients):
