@@ -1,11 +1,20 @@
 """The journal of requests, and the report of a failed test."""
 
+from dataclasses import replace
+
 import pytest
 
 from kbroker.broker.requests.services import RequestContext
 from kbroker.compat.kit import request_for
 from kbroker.harness.control.errors import ControlWarning
-from kbroker.harness.control.journal import ENTRIES_MAX, ITEMS_MAX, Journal, body_of, new_entry
+from kbroker.harness.control.journal import (
+    BYTES_MAX,
+    ENTRIES_MAX,
+    ITEMS_MAX,
+    Journal,
+    body_of,
+    new_entry,
+)
 from kbroker.harness.control.targets import Filter
 from kbroker.testing.report import sections
 from kbroker.wire.messages.alter_configs import (
@@ -69,6 +78,10 @@ async def test_the_journal_is_bounded_and_frequent_requests_do_not_push_out_rare
     successor = Journal()
     successor.take_over(*journal.hand_over())
     assert (list(successor.dropped), journal.dropped) == ([(1, "Fetch")], {})
+    # The API that takes the most now loses its entries, not the one that has had the most.
+    for api in ["Fetch"] * 10 + ["Produce"] * 5:
+        journal.add(replace(entry_of(api), size_bytes=BYTES_MAX // 5))
+    assert [len(journal.find(Filter(api), None)) for api in ("Fetch", "Produce")] == [2, 3]
 
 
 def entry_of(api):
