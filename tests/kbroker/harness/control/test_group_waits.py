@@ -26,6 +26,11 @@ def counts(kafka):
     return [len(each.partitions) for each in kafka.groups()["g"].members]
 
 
+def fetch_offsets(kafka):
+    topics = [topic for each in kafka.requests(api="Fetch") for topic in each.body["topics"]]
+    return {each["fetch_offset"] for topic in topics for each in topic["partitions"]}
+
+
 def produce_everywhere(kafka):
     kafka.produce("t", [{"value": b"v", "partition": index} for index in range(4)])
 
@@ -87,11 +92,14 @@ def test_fetches_of_a_rebalancing_group_with_the_same_client_id_do_not_count(kaf
 
 def test_the_timeout_for_the_lag_says_that_the_consumer_has_skipped_records(kafka, clients):
     with kafka.faults.add(api="ListOffsets", error="NOT_LEADER_OR_FOLLOWER"):
-        clients.consume("g", "t", auto_offset_reset="latest")
+        clients.consume("g", "t", auto_offset_reset="latest", enable_auto_commit=False)
         kafka.wait.group("g", members=1)
         assert missing(kafka.wait.reading, "g") == "rdkafka in g does not fetch t-0 yet."
         kafka.produce("t", [b"v"], partition=2)
     kafka.wait.reading("g")
+    for offset in (2, 3):  # the consumer goes on, which does not change where it began
+        kafka.produce("t", [b"v"], partition=2)
+        until(lambda offset=offset: offset in fetch_offsets(kafka))
     reason = missing(kafka.wait.group, "g", lag=0)
     assert "began to read t-2 at offset 1" in reason
     assert "auto.offset.reset=latest" in reason
