@@ -60,9 +60,10 @@ EMBEDDED_BYTES_MAX: Final = 2048
 Dropped = dict[tuple[int, str], float]
 
 # A Produce with the size of each partition's records in their place. Tuples are cheaper to build.
-_RecordsSize = tuple[int, int | None]
-_ProducedTopic = tuple[str, bytes, tuple[_RecordsSize, ...]]
-_Produced = tuple[str | None, int, int, tuple[_ProducedTopic, ...]]
+_ProducedTopic = tuple[str, bytes, list[tuple[int, int | None]]]
+_Produced = tuple[str | None, int, int, list[_ProducedTopic]]
+# A request as it arrived, with the names of its topic ids: a topic may be gone when it is read.
+_Unconverted = tuple[_Produced | FetchRequest, dict[bytes, str | None]]
 
 # An error's name, the topic or other thing that has it, the partition, and the message.
 FailedPart = tuple[str, str | None, int | None, str]
@@ -84,7 +85,7 @@ class Entry:
     principal: Principal | str
     listener: str
     connection_id: str
-    request: bytes | _Produced | FetchRequest  # read it with `body` and `targets`
+    request: bytes | _Unconverted  # read it with `body` and `targets`
     size_bytes: int
     errors: tuple[str, ...] = ()
     faults: tuple[int, ...] = ()
@@ -94,16 +95,13 @@ class Entry:
     failed_parts: tuple[FailedPart, ...] = ()
     results: tuple[PartitionResult, ...] = ()
     embedded: bytes = b""  # the subscription of a JoinGroup, or the assignment of a SyncGroup
-    # The names of the request's topic ids, until it is converted: a topic may be gone by then.
-    topic_names: tuple[tuple[bytes, str | None], ...] = ()
 
     def convert(self) -> bytes:
         """Serialize the request, unless that is done, and return it."""
         if not isinstance(self.request, bytes):
-            kept = self.request
+            kept, names = self.request
             request = _produce_of(kept) if isinstance(kept, tuple) else kept
-            self.request = _converted(request, self.version, dict(self.topic_names).get)
-            self.topic_names = ()
+            self.request = _converted(request, self.version, names.get)
         return self.request
 
     @property
@@ -220,28 +218,28 @@ class Journal:
 
 def new_entry(api: str, request: Any, ctx: RequestContext, topic_name: TopicName) -> Entry:
     """Build the entry of a request that has just arrived."""
-    connection, client_id = ctx.connection, ctx.client_id
+    names: dict[bytes, str | None] = {}
+    kept: tuple[_Produced | FetchRequest, int] | None = None
+    if type(request) is ProduceRequest:
+        kept = _keep_produce(request, topic_name, names)
+    elif type(request) is FetchRequest:
+        kept = _keep_fetch(request, topic_name, names)
+    content = (kept[0], names) if kept else _converted(request, ctx.api_version, topic_name)
+    connection = ctx.connection
     entry = Entry(
         time.time(),
         ctx.services.node_id,
         api,
         ctx.api_version,
-        client_id,
+        ctx.client_id,
         connection.principal,
         connection.listener,
         connection.connection_id,
-        b"",
-        ENTRY_BYTES + len(client_id or ""),
+        content,
+        ENTRY_BYTES + len(ctx.client_id or "") + (kept[1] if kept else len(content)),
     )
-    if type(request) is ProduceRequest:
-        _keep_produce(entry, request, topic_name)
-    elif type(request) is FetchRequest:
-        _keep_fetch(entry, request, topic_name)
-    elif api == "JoinGroup" and request.protocols:
+    if api == "JoinGroup" and request.protocols:
         entry.embedded = bytes(request.protocols[0].metadata[:EMBEDDED_BYTES_MAX])
-    if not entry.request:
-        entry.request = _converted(request, entry.version, topic_name)
-        entry.size_bytes += len(entry.request)
     return entry
 
 
@@ -251,23 +249,24 @@ def _converted(request: Message, version: int, topic_name: TopicName) -> bytes:
     return marshal.dumps((marshal.dumps(body_of(request, version)), targets))
 
 
-def _keep_produce(entry: Entry, request: ProduceRequest, topic_name: TopicName) -> None:
-    """Give the entry the request's fields without its records, unless it is large."""
-    topics: tuple[_ProducedTopic, ...] = ()
-    items = 0
+def _keep_produce(
+    request: ProduceRequest, topic_name: TopicName, names: dict[bytes, str | None]
+) -> tuple[_Produced, int] | None:
+    """Return the request's fields without its records and their size, or None if it is large."""
+    topics, items = [], 0
     for topic in request.topic_data:
         items += 1 + len(topic.partition_data)
         if items > UNCONVERTED_ITEMS_MAX or len(topic.name) > TEXT_MAX:
-            return
+            return None
         if not topic.name:
-            entry.topic_names += ((topic.topic_id, topic_name(topic.topic_id)),)
-        sizes: tuple[_RecordsSize, ...] = ()
+            names[topic.topic_id] = topic_name(topic.topic_id)
+        sizes = []
         for each in topic.partition_data:  # in Python 3.11, a comprehension costs a call
             records = each.records
-            sizes += ((each.index, None if records is None else len(records)),)
-        topics += ((topic.name, topic.topic_id, sizes),)
-    entry.request = (request.transactional_id, request.acks, request.timeout_ms, topics)
-    entry.size_bytes += items * UNCONVERTED_ITEM_BYTES + len(request.transactional_id or "")
+            sizes.append((each.index, None if records is None else len(records)))
+        topics.append((topic.name, topic.topic_id, sizes))
+    size_bytes = items * UNCONVERTED_ITEM_BYTES + len(request.transactional_id or "")
+    return (request.transactional_id, request.acks, request.timeout_ms, topics), size_bytes
 
 
 def _produce_of(kept: _Produced) -> ProduceRequest:
@@ -283,19 +282,20 @@ def _produce_of(kept: _Produced) -> ProduceRequest:
     return request
 
 
-def _keep_fetch(entry: Entry, request: FetchRequest, topic_name: TopicName) -> None:
-    """Give the entry the request itself, unless it is large."""
+def _keep_fetch(
+    request: FetchRequest, topic_name: TopicName, names: dict[bytes, str | None]
+) -> tuple[FetchRequest, int] | None:
+    """Return the request and its size if it is small enough to log unconverted, or else None."""
     if request.forgotten_topics_data or request.cluster_id or len(request.rack_id) > TEXT_MAX:
-        return
+        return None
     items = 0
     for topic in request.topics:
         items += 1 + len(topic.partitions)
         if items > UNCONVERTED_ITEMS_MAX or len(topic.topic) > TEXT_MAX:
-            return
+            return None
         if not topic.topic:
-            entry.topic_names += ((topic.topic_id, topic_name(topic.topic_id)),)
-    entry.request = request
-    entry.size_bytes += items * UNCONVERTED_ITEM_BYTES
+            names[topic.topic_id] = topic_name(topic.topic_id)
+    return request, items * UNCONVERTED_ITEM_BYTES
 
 
 def body_of(request: Message, version: int) -> Fields:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from functools import partial
-from operator import attrgetter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.clock import monotonic_s
@@ -55,7 +54,8 @@ class Readers:
         self._readers: dict[int, _Reader] = {}
 
     def heard(self, request: FetchRequest, ctx: RequestContext, topic_name: TopicName) -> None:
-        reader = self._readers.get(id(ctx.connection)) or self._add(ctx.connection)
+        key = id(ctx.connection)
+        reader = self._readers[key] = self._readers.pop(key, None) or self._new(ctx.connection)
         reader.session_id = request.session_id if request.session_epoch > 0 else 0
         time_s = reader.time_s = monotonic_s()
         fetches, client_id = reader.fetches, ctx.client_id or ""
@@ -67,13 +67,12 @@ class Readers:
                     last = fetches.get(where)
                     fetches[where] = (client_id, time_s, last[2] if last else offset, offset)
 
-    def _add(self, connection: ConnectionInfo) -> _Reader:
-        if len(self._readers) == CONNECTIONS_MAX:
-            silent = min(self._readers.values(), key=attrgetter("time_s"))
-            self._forget(id(silent.connection))
-        reader = self._readers[id(connection)] = _Reader(connection)
+    def _new(self, connection: ConnectionInfo) -> _Reader:
+        """Make room for another connection, and return its reader."""
+        if len(self._readers) >= CONNECTIONS_MAX:
+            del self._readers[next(iter(self._readers))]
         connection.when_lost("readers", partial(self._forget, id(connection)))
-        return reader
+        return _Reader(connection)
 
     def _forget(self, key: int) -> None:
         self._readers.pop(key, None)
