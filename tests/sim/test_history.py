@@ -13,7 +13,8 @@ from kbroker.storage.log_config import LogConfig
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, new_directory
 from tests.kbroker.broker.handlers.data_path import partition_state
 
-from .checks.history import Cause, History
+from .checks.history import History
+from .checks.losses import Cause, note_start
 from .checks.model import Model, Violation
 from .simulator.cluster import SimCluster
 from .simulator.disk import SimDisk
@@ -64,11 +65,11 @@ def lose_record(min_isr: int, steps: list[dict[str, list[int]] | None], failed: 
     replicas = [history.replica_on(node) for node in nodes]
     for epoch, step in enumerate([*steps, {**ADDING, "isr": [1]}]):
         if step is COMMIT:
-            history._commit(replicas[0], end_offset=1)
+            history.commit(replicas[0], end_offset=1)
         else:
-            history.note_state(replace(state, partition_epoch=epoch, **step))
+            history.elections.note_state(replace(state, partition_epoch=epoch, **step))
     for replica in replicas[:failed]:
-        history.note_start(replica, is_clean=False)
+        note_start(history, replica, is_clean=False)
     replicas[0].partition, replicas[0].has_lost_end = partition, True
     history.check()
     return history

@@ -20,7 +20,8 @@ from tests.sim.simulator.cluster import DATA, Observer
 from tests.sim.simulator.jobs import at_work
 from tests.sim.simulator.process import current
 
-from .history import Cause, History
+from .history import History
+from .losses import Cause, forget_losses, note_fault, note_start, note_warning
 from .model import Model, Violation
 from .quorum import LOG as METADATA_LOG
 from .stored import SEGMENT, SWAPPED
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
     from kbroker.controller.image.metadata_image import MetadataImage
     from tests.sim.simulator.cluster import Node, SimCluster
 
-    from .history import Replica
+    from .losses import Replica
     from .model import Where
 
 LOOK_S = 0.05
@@ -124,20 +125,20 @@ class Replicas(Observer):
             for node in [each for each in self._starting if each.is_ready]:
                 del self._starting[node]
                 for history, replica in self._on(node):
-                    history.note_ready(replica)
+                    history.elections.note_ready(replica)
 
     def _check_new_leaders(self) -> None:
         """Check the partitions that have a new leader, which may lead for less than LOOK_S."""
         for node in self._cluster.nodes:
             for each in node.partitions:
                 history = self.histories.get((each.topic_id, each.index))
-                if history and each.is_leader and not history.knows_leader(each.leader_epoch):
+                if history and each.is_leader and not history.elections.knows(each.leader_epoch):
                     self._look(history)
 
     def _check(self, key: Key, history: History, image: MetadataImage | None) -> None:
         topic = None if image is None else image.topics_by_id.get(key[0])
         if topic is not None:
-            history.note_state(topic.partitions[key[1]])
+            history.elections.note_state(topic.partitions[key[1]])
         for replica in history.replicas.values():
             replica.is_changed |= replica.node.observer is not self
             is_deleted = image is not None and topic is None
@@ -151,7 +152,7 @@ class Replicas(Observer):
                 partition.removed or not node.is_running or node.lives > replica.life
             ):
                 replica.partition = None  # now that its last high watermark is known
-        history.note_members()
+        history.elections.note_members()
 
     def _attach(self, node: Node, partition: Partition) -> None:
         key = partition.topic_id, partition.index
@@ -219,7 +220,7 @@ class Replicas(Observer):
         self._look()
         is_clean = self._starting[node] = self.has_stopped_cleanly(node)
         for history, replica in self._on(node):
-            history.note_start(replica, is_clean=is_clean)
+            note_start(history, replica, is_clean=is_clean)
 
     def has_stopped_cleanly(self, node: Node) -> bool:
         """Return whether a stopped node's disk records a clean stop in its last broker epoch."""
@@ -240,7 +241,7 @@ class Replicas(Observer):
         self._look()
         yield
         for history, replica in self._on(node):
-            history.note_fault(replica, cause)
+            note_fault(history, replica, cause)
             if replica.files.directory == directory:
                 replica.is_suspect, replica.is_bystander = True, False
             elif directory is not None:
@@ -248,10 +249,10 @@ class Replicas(Observer):
 
     def note_side_damage(self, node: Node, kind: str) -> None:
         """Note that a stopped node's side files of this kind are damaged."""
-        for history, replica in self._on(node):
+        for _, replica in self._on(node):
             replica.is_bystander = False
             if kind in WITNESSES:
-                history.forget_losses(replica)
+                forget_losses(replica)
             elif kind == "leader-epoch-checkpoint":
                 # As in Apache Kafka, only that file has the epochs of removed records.
                 replica.epochs.forget_from(0)
@@ -267,7 +268,7 @@ class Replicas(Observer):
         (node,) = (each for each in self._cluster.nodes if each.name == name)
         if (node.id, found[1]) in self._by_directory:
             history, replica = self._by_directory[node.id, found[1]]
-            history.note_warning(replica, offsets)
+            note_warning(history, replica, offsets)
 
     # The state after the faults
 

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.storage.record.batch import BatchHeader
-    from tests.sim.checks.history import Replica
+    from tests.sim.checks.losses import Replica
     from tests.sim.checks.replicas import Replicas
     from tests.sim.checks.stored import Record
     from tests.sim.simulator.broker import Caller

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from tests.kbroker.broker.node import side_files
-from tests.sim.checks.history import Cause
+from tests.sim.checks.losses import Cause
 from tests.sim.checks.model import Violation
 from tests.sim.checks.stored import BATCH, BEFORE_LENGTH, HEADER_BYTES, SEGMENT
 from tests.sim.simulator.cluster import DATA
@@ -13,7 +13,7 @@ from tests.sim.simulator.cluster import DATA
 if TYPE_CHECKING:
     from random import Random
 
-    from tests.sim.checks.history import Replica
+    from tests.sim.checks.losses import Replica
     from tests.sim.checks.model import Model
     from tests.sim.checks.replicas import Replicas
     from tests.sim.simulator.cluster import Node

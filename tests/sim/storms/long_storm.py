@@ -39,7 +39,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from tests.sim.checks.audit import Expected
-    from tests.sim.checks.history import History, Replica
+    from tests.sim.checks.history import History
+    from tests.sim.checks.losses import Replica
     from tests.sim.checks.model import Model
     from tests.sim.simulator.cluster import Node, SimCluster
 

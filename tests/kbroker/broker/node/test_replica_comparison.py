@@ -11,7 +11,7 @@ from kbroker.storage.append_origin import Origin
 from kbroker.storage.log.truncation import increment_log_start_offset, truncate_to
 from kbroker.storage.record.batch import BatchHeader
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
-from tests.sim.checks.history import Cause
+from tests.sim.checks.losses import Cause
 from tests.sim.checks.model import Model, Violation
 from tests.sim.checks.replicas import Replicas
 from tests.sim.checks.stored import segments_of
