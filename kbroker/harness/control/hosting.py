@@ -28,6 +28,7 @@ from .calls import Calls
 from .errors import ControlError
 from .failure_report import report_lines
 from .hub import Clock, Hub, Snapshot
+from .hub_calls import HubCalls
 from .link import CLOSED, Link, LinkClosed, plain_nursery, receive_until
 from .messages import HubAddress
 from .node import ask_all
@@ -182,15 +183,9 @@ async def _compare_topics(hub: Hub, wanted: Sequence[TopicSpec]) -> None:
 
 async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> Any:
     """Dispatch a test operation, or an internal call from a node or from `kbroker.testing`."""
+    if name in vars(HubCalls) and not name.startswith("_"):
+        return await getattr(HubCalls(hub, caller), name)(**arguments)
     match name:
-        case "join":
-            is_first = not hub.nodes
-            state = await hub.serve_agent(caller, name, arguments)
-            if is_first:
-                await _attach_parts(hub)
-            return state
-        case "take" | "hold" | "provoke" | "refused" | "failed" | "event" | "auto_created":
-            return await hub.serve_agent(caller, name, arguments)
         case "failures":
             return await hub.known_failures()
         case "report":
@@ -220,20 +215,6 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
                 hub.history.note("test", f"resume(node={node.id})")
             return await hub.publish()
     return await perform(hub, name.removeprefix("/"), arguments)
-
-
-async def _attach_parts(hub: Hub) -> None:
-    """Start the checker and the drill's fault injection, if the nodes' settings enable them."""
-    if hub.modes.check:
-        from .checking import Checking
-
-        checking = hub.checking = Checking(hub)
-        hub.nursery.start_soon(checking.run)
-    if hub.modes.drill is not None:
-        if hub.interceptor is None:
-            assert hub.make_interceptor is not None, "open_hub was given none"
-            hub.interceptor = hub.make_interceptor(hub, hub.modes.drill)
-        await hub.interceptor.begin()
 
 
 async def _plant_file(hub: Hub, topics: list[str], seed: str | None) -> None:

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections import Counter
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, fields
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
 from kbroker.client.cluster import connect
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.client.errors import BrokerError, Disconnected
-from kbroker.common.failures import Failure, Failures, current_listener
+from kbroker.common.failures import Failures, current_listener
 from kbroker.common.releases.release import DEFAULT, NAMES, RELEASES
 
 from .calls import Calls
 from .errors import ControlError, InvalidArgument
-from .history import Event, History
+from .history import History
 from .journal import Journal
 from .link import LinkClosed
 from .node import Node, Tunnel, ask_all
@@ -38,10 +38,8 @@ if TYPE_CHECKING:
     from .interfaces import Checks, Registry, RequestInterceptor
     from .link import Call
     from .messages import Fields
-    from .rules import CountedRule
 
 FAILURES_WAIT_S: Final = 2.0  # for a node that hangs
-AUTO_CREATED_MAX: Final = 10_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,62 +122,36 @@ class Hub:
     def release_of(self, node: Node) -> Release:
         return RELEASES[node.release or self.modes.release]
 
-    async def serve_agent(self, call: Call, name: str, arguments: Fields) -> Any:
-        """Handle a call from a node. `call` is the way to call that node back.
-
-        "join" registers the node, "take" counts a match of a fault rule, "hold" waits until a held
-        request is released, "provoke" asks whether to inject a fault into a request, "refused"
-        counts a refusal by strict mode, and "failed" reports a contained exception.
-        "event" and "auto_created" are for the report of a failed test.
-        """
-        if name == "take":
-            rule = self.rules.by_id.get(arguments["rule"])
-            if rule is None:
-                return 0, False
-            if arguments.get("is_lookup"):  # a request of the rule's `until`
-                rule.is_active &= not rule.hits
-                return 0, rule.is_active
-            return rule.hits if rule.take() else 0, rule.is_active
-        if name == "hold":
-            if rule := self.rules.by_id.get(arguments["rule"]):
-                await rule.wait_released(arguments["hit"])
-            return None
-        if name == "provoke":
-            rule = await self._provoke(arguments["facts"])
-            return None if rule is None else rule.fields()
-        if name == "refused":
-            self.strict_refusals[arguments["kind"]] += 1
-            return None
-        if name == "failed":
-            self.failures.add(Failure(**arguments))
-            return None
-        if name == "event":
-            self.history.add(Event(*arguments["event"]))
-            return None
-        if name == "auto_created":
-            if len(self.auto_created) < AUTO_CREATED_MAX:
-                self.auto_created.add(arguments["topic_id"])
-            return None
-        node_id = arguments["node"]
-        if not self.nodes:
-            self._take_modes(Modes(*arguments.get("modes", ())))
+    async def register(
+        self, node_id: int, call: Call, modes: Modes, storage: tuple[list[str], str, dict[str, str]]
+    ) -> Fields:
+        """Add a node, or note its new process, and return its state. `call` reaches that node."""
+        is_first = not self.nodes
+        if is_first:
+            self._take_modes(modes)
         if node_id in self.nodes:
             self.history.note("test", f"start(node={node_id})")
         node = self.nodes.setdefault(node_id, Node(node_id))
         node.call, node.is_frozen, node.is_killed = call, False, False
-        node.log_dirs, node.metadata_dir, node.keys = arguments.get("storage", ([], "", {}))
+        node.log_dirs, node.metadata_dir, node.keys = storage
         self.nodes = dict(sorted(self.nodes.items()))
-        return self._state_for(node)
+        state = self._state_for(node)
+        if is_first:
+            await self._attach_parts()
+        return state
 
-    async def _provoke(self, described: tuple[Any, ...]) -> CountedRule | None:
-        """Return the fault rule that a drill, or else chaos mode, picks for a request, or None."""
-        is_whole = len(self.nodes) > 1 and not self.cut_off()
-        rule = None
-        if self.interceptor is not None:
-            rule = await self.interceptor.provoke(described, is_whole=is_whole)
-        if rule is None and self.chaos is not None:
-            rule = self.chaos.provoke(described, is_whole=is_whole)
-        return rule
+    async def _attach_parts(self) -> None:
+        """Start the checker and the drill's fault injection, if the nodes' settings enable them."""
+        if self.modes.check:
+            from .checking import Checking
+
+            checking = self.checking = Checking(self)
+            self.nursery.start_soon(checking.run)
+        if self.modes.drill is not None:
+            if self.interceptor is None:
+                assert self.make_interceptor is not None, "open_hub was given none"
+                self.interceptor = self.make_interceptor(self, self.modes.drill)
+            await self.interceptor.begin()
 
     def _take_modes(self, modes: Modes) -> None:
         """Enable the test modes that the first node is configured with. All nodes have the same."""

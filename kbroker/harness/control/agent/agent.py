@@ -29,6 +29,7 @@ from kbroker.config.parsers.listeners import (
 from kbroker.config.unknown_keys import check_names
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError, InvalidArgument
+from kbroker.harness.control.hub_calls import HubCalls, ask_hub
 from kbroker.harness.control.link import LinkClosed, plain_nursery
 from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, FaultRule
 from kbroker.harness.control.targets import Filter
@@ -55,6 +56,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.common.network.transport import Network, Stream
     from kbroker.harness.control.calls import AgentStatus, Assigned, Files, Observed
+    from kbroker.harness.control.hub_calls import HubMethod, P
     from kbroker.harness.control.journal import Dropped, PackedEntry
     from kbroker.harness.control.link import Call
     from kbroker.harness.control.messages import Fields
@@ -119,14 +121,16 @@ class Agent(Calls):
         self._node_id = settings.config.node_id
         self._call_hub = call_hub
         # The hub is told at once, because this process may be killed.
-        self._failures = Failures(lambda failure: self._notify("failed", **failure._asdict()))
+        self._failures = Failures(
+            lambda failure: self._notify(HubCalls.failed, **failure._asdict())
+        )
         is_temporary = is_temporary or is_all_temporary(settings.config, settings.data_dir)
         self._disk = self._disk_class(is_temporary=is_temporary)
         self._network = ControlledNetwork(network or socket_network(settings.config))
         self._clock = clock
         self._tap = Tap(self._network, call_hub)
         self._authentication = AuthenticationFaults(
-            lambda rule_id: self._notify("take", rule=rule_id)
+            lambda rule_id: self._notify(HubCalls.take, rule=rule_id)
         )
         if settings.config.kbroker_chaos is not None or settings.config.kbroker_drill is not None:
             from kbroker.harness.control.chaos.scout import Scout
@@ -165,12 +169,14 @@ class Agent(Calls):
             modes = (config.is_checked, config.kbroker_check_allow, config.kbroker_chaos)
             drill = (config.kbroker_drill, config.kbroker_drill_dir)
             protocols = _client_protocols(config)
-            joined = {
-                "node": self._node_id,
-                "modes": (*modes, config.release.name, config.kbroker_strict, *drill, protocols),
-                "storage": (*paths, kept_keys(config.static)),
-            }
-            await self.set_state(state=await self._call_hub("join", joined))
+            state = await ask_hub(
+                self._call_hub,
+                HubCalls.join,
+                node=self._node_id,
+                modes=(*modes, config.release.name, config.kbroker_strict, *drill, protocols),
+                storage=(*paths, kept_keys(config.static)),
+            )
+            await self.set_state(state=state)
             async with plain_nursery() as self._nursery:
                 await self.start()
                 yield
@@ -281,22 +287,24 @@ class Agent(Calls):
         self, kind: Kind, text: str, topic: str | None = None, group: str | None = None
     ) -> None:
         if not text.endswith(CLOSED_BY_RULE):  # the journal has that, with the request
-            self._notify("event", event=(time.time(), kind, text, topic, group))
+            self._notify(HubCalls.event, event=(time.time(), kind, text, topic, group))
 
     def _note_auto_creation(self, topic_id: bytes, name: str) -> None:
-        self._notify("auto_created", topic_id=topic_id)
+        self._notify(HubCalls.auto_created, topic_id=topic_id)
         self._note_event("topic", f"created the topic {name} automatically", name)
 
     async def _note_refusal(self, api: str, code: ErrorCode) -> None:
-        await self._tell_hub("refused", {"kind": f"{api} with {code.name}"})
+        await self._tell_hub(HubCalls.refused, kind=f"{api} with {code.name}")
 
-    def _notify(self, name: str, /, **arguments: Any) -> None:
-        self._nursery.start_soon(self._tell_hub, name, arguments)
+    def _notify(self, method: HubMethod[P, Any], /, *unused: P.args, **arguments: P.kwargs) -> None:
+        self._nursery.start_soon(lambda: self._tell_hub(method, *unused, **arguments))
 
-    async def _tell_hub(self, name: str, arguments: Fields) -> None:
+    async def _tell_hub(
+        self, method: HubMethod[P, Any], /, *unused: P.args, **arguments: P.kwargs
+    ) -> None:
         # The hub's reports and rules end with it.
-        with contained(f"the call {name} of the hub"), suppress(LinkClosed):
-            await self._call_hub(name, arguments)
+        with contained(f"the call {method.__name__} of the hub"), suppress(LinkClosed):
+            await ask_hub(self._call_hub, method, *unused, **arguments)
 
     def _apply_state(self) -> None:
         state = self._state

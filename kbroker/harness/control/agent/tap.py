@@ -20,6 +20,7 @@ from kbroker.broker.requests.services import CloseConnection
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.common.security.principal import CONTROL
 from kbroker.harness.control.acknowledgements import SHARE_APIS
+from kbroker.harness.control.hub_calls import HubCalls, ask_hub
 from kbroker.harness.control.journal import Journal, new_entry
 from kbroker.harness.control.link import LinkClosed
 from kbroker.wire.errors import ErrorCode
@@ -27,7 +28,7 @@ from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.produce import ProduceRequest
 from kbroker.wire.messages.share_fetch import ShareFetchRequest
 
-from .interludes import evict_sender, move_away, until_stopping
+from .interludes import evict_sender, hold, move_away
 from .members import Members
 from .outcomes import DelayedOutcome, Pause, discard, note_failure
 from .readers import Readers
@@ -234,12 +235,14 @@ class Tap:
         Returns how often the rule has fired, including this time, or 0 if it does not fire.
         """
         try:
-            hit, is_active = await self._call_hub("take", {"rule": rule_id, "is_lookup": is_lookup})
+            hit, is_active = await ask_hub(
+                self._call_hub, HubCalls.take, rule=rule_id, is_lookup=is_lookup
+            )
         except LinkClosed:  # the rules end with their hub
             hit, is_active = 0, False
         if not is_active:
             self.rules.pop(rule_id, None)
-        return int(hit)
+        return hit
 
     async def _precede(
         self,
@@ -257,7 +260,7 @@ class Tap:
             await trio.sleep(effect.delay)
         if effect.hold:
             self.members.disturb(ctx.connection)
-            await until_stopping(ctx, self._call_hub, "hold", {"rule": rule_id, "hit": hit})
+            await hold(self._call_hub, rule_id, hit, ctx)
         if effect.evict:
             await evict_sender(self._call_hub, request, ctx)
         if effect.move:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.harness.control.acknowledgements import SHARE_APIS, ranges_in
 from kbroker.harness.control.errors import ControlError
+from kbroker.harness.control.hub_calls import HubCalls, ask_hub
 from kbroker.harness.control.rules import READ_REPLICA_VERSION, FaultRule
 from kbroker.harness.control.targets import topic_of
 from kbroker.storage.record.batch import HEADER, MAGIC, MAGIC_AT, BatchHeader
@@ -66,7 +67,7 @@ class Scout:
         if api == "OffsetFetch":
             facts = facts._replace(is_from_outsider=not self._has_member(ctx.connection))
         try:
-            hit = await self._call_hub("provoke", {"facts": tuple(facts)})
+            hit = await ask_hub(self._call_hub, HubCalls.provoke, facts=tuple(facts))
         except ControlError:  # the hub has ended, or the test has used up all rules
             return None
         return None if hit is None else (hit["id"], FaultRule.from_fields(hit))
