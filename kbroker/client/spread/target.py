@@ -33,6 +33,7 @@ _ANY_TIME_MS: Final = str(2**63 - 1)
 LOSSLESS: Final = {
     "cleanup.policy": "delete",
     "compression.type": "producer",
+    "internal.segment.bytes": str(2**30),  # described only if set; it overrides segment.bytes
     "max.decompressed.message.bytes": str(RECORD_BYTES_MAX),
     MAX_MESSAGE_BYTES: str(2**30),
     "message.timestamp.after.max.ms": _ANY_TIME_MS,

@@ -30,9 +30,11 @@ from kbroker.client.records.reading import (
 )
 from kbroker.client.spread import copying
 from kbroker.client.spread.plan import SpreadPlan
-from kbroker.client.spread.target import create_target, go_back
+from kbroker.client.spread.target import LOSSLESS, create_target, go_back
 from kbroker.client.transactional_producer import TransactionalProducer
+from kbroker.common.releases.release import RELEASES
 from kbroker.config.parsers.topic_spec import TopicSpec
+from kbroker.config.topic import topic_keys
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ConfigOperation, ResourceType
@@ -48,6 +50,24 @@ if TYPE_CHECKING:
 
 KEEP = {"retention.ms": "-1"}
 SOURCE = TopicSpec("orders", 3, KEEP)
+# The topic keys with which a target that has the values of LOSSLESS keeps every record unchanged.
+HARMLESS = {
+    # They need compaction, or a codec of the broker's own.
+    *("delete.retention.ms", "max.compaction.lag.ms", "min.compaction.lag.ms"),
+    *("min.cleanable.dirty.ratio", "compression.gzip.level", "compression.lz4.level"),
+    "compression.zstd.level",
+    # They decide when files are written, and where a record is kept.
+    *("file.delete.delay.ms", "flush.messages", "flush.ms", "index.interval.bytes", "preallocate"),
+    *("segment.index.bytes", "segment.jitter.ms", "segment.ms", "remote.storage.enable"),
+    *("local.retention.bytes", "local.retention.ms", "remote.copy.lag.bytes", "remote.copy.lag.ms"),
+    *("remote.log.copy.disable", "remote.log.delete.on.disable"),
+    # They decide how safe the replicas are, which is the operator's choice.
+    *("min.insync.replicas", "unclean.leader.election.enable"),
+    *("follower.replication.throttled.replicas", "leader.replication.throttled.replicas"),
+    # They concern only readers, or are ignored since Kafka 3.0.
+    *("errors.deadletterqueue.group.enable", "message.downconversion.enable"),
+    "message.format.version",
+}
 
 
 async def fill(
@@ -322,6 +342,20 @@ async def write_one(cluster, codec, size_bytes):
     await producer.start()
     producer.send(1000, b"key", bytes(size_bytes))
     await producer.flush()
+
+
+def test_each_topic_key_of_each_release_is_set_on_the_target_or_known_to_be_harmless() -> None:
+    names = {name for release in RELEASES.values() for name in topic_keys(release)}
+    assert names - HARMLESS == LOSSLESS.keys(), (
+        "Add a key that can refuse, change or delete a record to LOSSLESS, and others to HARMLESS."
+    )
+
+
+async def test_spread_copies_a_record_that_exceeds_the_targets_internal_segment_bytes() -> None:
+    small = TopicSpec("wide", 2, {"internal.segment.bytes": "1000"})
+    async with cluster_of(SOURCE, small) as (cluster, _):
+        await write_one(cluster, Codec.NONE, 5000)
+        assert (await run(cluster, SpreadPlan("orders", "wide"), warn=print)).records == 1
 
 
 @pytest.mark.parametrize("size", [2_000_000, pytest.param(120_000_000, marks=pytest.mark.full)])
