@@ -23,6 +23,7 @@ STALLS: Final = ("stuck", "uncommitted")
 OWN_HARMS: Final = (*RESULT_HARMS, *STALLS)
 OWN_RULES: Final = (COMMAND_FAILED, *OWN_HARMS, "set-aside")
 BASELINE_IS_NEEDED: Final = "The baseline run cannot be skipped: the drills are compared with it."
+NO_LAST_ACCOUNT: Final = "WARNING: a broker was never stopped, so its last requests are unchecked"
 NO_ACTION: Final = "No action is needed."  # ends an item of "Not tested"
 FAULTS_MAX: Final = 50  # that the result of a drill lists
 SENTENCE_CHARACTERS_MAX: Final = 600

@@ -91,7 +91,7 @@ def _not_hit(report: DrillReport, names_max: int) -> Iterator[str]:
 def _not_reached(report: DrillReport, missed: Sequence[DrillResult]) -> Iterator[str]:
     """Yield sentences on the drills that should have run, but whose fault did not happen."""
     if not report.is_service:
-        partial = (e for e in report.drills if e.result == "ok" and e.reason.startswith("WARNING"))
+        partial = (e for e in report.drills if e.reason == wording.NO_LAST_ACCOUNT)
         yield from _by_reason([*missed, *partial])
         return
     told = {scenario for each in report.missing_essentials for scenario in each.scenarios}

@@ -11,7 +11,7 @@ from kbroker.drills.commands import repeat_command
 from kbroker.drills.own_findings import clause_of
 from kbroker.drills.report_types import DrillFinding, DrillResult, Moment
 from kbroker.drills.timeline import MOMENTS_MAX, Noted
-from kbroker.drills.wording import FAULTS_MAX
+from kbroker.drills.wording import FAULTS_MAX, NO_LAST_ACCOUNT
 from kbroker.harness.check.checker import Tally
 from kbroker.harness.check.findings import LEVELS, CheckFinding
 from kbroker.harness.control.reports import has_seen_nothing
@@ -36,7 +36,6 @@ NOTHING_SEEN_AGAIN: Final = (
     "no client produced, fetched or committed anything, unlike in the baseline run. Were the tests "
     "cached? Gradle needs --rerun, and Go -count=1"
 )
-NO_LAST_ACCOUNT: Final = "WARNING: a broker was never stopped, so its last requests are unchecked"
 _UNMET: Final[dict[SuiteNeed, str]] = {
     "cluster": f"it needs a cluster: add --nodes {CLUSTER_NODES_MIN}",
     "writes": "nothing was produced",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 from itertools import groupby
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.text import count_text
 from kbroker.drills.faults.events import (
@@ -70,9 +70,9 @@ def story_of(
     began_s = min([began_s, *(each.time_s for hop in hops for each in hop.steps[:1])])
     told = sorted((each for hop in hops for each in _of_hop(trace, hop)), key=lambda each: each[0])
     lines = []
-    for (text, is_fault), alike in groupby(told, lambda each: each[1]):
+    for (text, is_fault, is_join), alike in groupby(told, lambda each: each[1]):
         first_s, *others = (time_s for time_s, _ in alike)
-        times = f", {len(others) + 1} times" if others and not text.endswith("rebalanced") else ""
+        times = f", {len(others) + 1} times" if others and not is_join else ""
         lines.append(StoryLine(time=first_s - began_s, text=text + times, is_trouble=is_fault))
     first, last = (each * (2 if hops[1:] else 1) for each in (FIRST_LINES, LAST_LINES))
     if (count := len(lines) - first - last) > 1:
@@ -93,17 +93,17 @@ def story_of(
     return lines + [StoryLine(time=None, text=each) for each in remarks]
 
 
-def _of_hop(trace: Trace, hop: Trace) -> Iterator[tuple[float, tuple[str, bool]]]:
-    """Yield (time, (text, is_fault)) for each event of a record in one service, given as `hop`.
+def _of_hop(trace: Trace, hop: Trace) -> Iterator[tuple[float, _Clause]]:
+    """Yield (time, clause) for each event of a record in one service, given as `hop`.
 
     For a service that is neither blamed nor affected by a fault, only writes and calls are yielded.
     """
     clauses = list(_clauses(hop))
-    if hop.service != trace.service and not any(is_fault for _, (_, is_fault) in clauses):
+    if hop.service != trace.service and not any(each.is_fault for _, each in clauses):
         passing = {each.time_s for each in hop.steps if isinstance(each, Wrote | Called)}
         clauses = [each for each in clauses if each[0] in passing]
-    for time_s, (text, is_fault) in clauses:
-        yield time_s, (f"{hop.service}: {text}" if hop.service else text, is_fault)
+    for time_s, each in clauses:
+        yield time_s, each._replace(text=f"{hop.service}: {each.text}") if hop.service else each
 
 
 def upstream_duplicate_text(trace: Trace) -> str:
@@ -172,13 +172,19 @@ class _Past:
     follows_start: bool = False  # only joins have come since an instance was started
 
 
-def _clauses(trace: Trace) -> Iterator[tuple[float, tuple[str, bool]]]:
+class _Clause(NamedTuple):
+    text: str
+    is_fault: bool
+    is_join: bool  # several joins in a row may belong to one rebalance, so they are not counted
+
+
+def _clauses(trace: Trace) -> Iterator[tuple[float, _Clause]]:
     past, has_met_fault = _Past(), trace.has_met_fault
     for step in trace.steps:
         if isinstance(step, RequestFailed) and step.callee is Site.WRITE and has_met_fault:
             continue  # the input's own write already reports the failure
         if found := _told(trace, step, past):
-            yield step.time_s, found
+            yield step.time_s, _Clause(*found, is_join=isinstance(step, Joined))
         if isinstance(step, Fetched):
             past.fetched.update(_locations_in(trace, step))
         if not isinstance(step, Joined):

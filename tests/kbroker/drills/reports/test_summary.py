@@ -15,7 +15,8 @@ from kbroker.drills.judge.compare.differences import Exemption
 from kbroker.drills.report_types import AcceptedResult, EssentialResult, PromiseResult
 from kbroker.drills.reports.summary import summary_lines
 from kbroker.drills.reports.untested import untested
-from kbroker.drills.suite.outcome import NO_LAST_ACCOUNT, NOTHING_SEEN
+from kbroker.drills.suite.outcome import NOTHING_SEEN
+from kbroker.drills.wording import NO_LAST_ACCOUNT
 
 from .outcomes import drill, finding, missed, page_of, report, scenarios, styled, words
 from .summaries import check_summary, states_in

@@ -13,7 +13,6 @@ from kbroker.drills.options import Options
 from kbroker.drills.own_findings import own_finding
 from kbroker.drills.runner import chosen_drills, run_drills
 from kbroker.drills.suite.outcome import (
-    NO_LAST_ACCOUNT,
     NOTHING_SEEN,
     NOTHING_SEEN_AGAIN,
     checker_findings,
@@ -22,7 +21,7 @@ from kbroker.drills.suite.outcome import (
 )
 from kbroker.drills.suite.plans import BASELINE, DRILLS
 from kbroker.drills.timeline import MOMENTS_MAX
-from kbroker.drills.wording import FAULTS_MAX
+from kbroker.drills.wording import FAULTS_MAX, NO_LAST_ACCOUNT
 from kbroker.harness.check.findings import CheckFinding
 from kbroker.testing import InvalidArgument
 from tests.kit.signals import needs_posix
