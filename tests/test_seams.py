@@ -40,9 +40,7 @@ SEAMS = {
     # Nonces, salts and passwords must not be predictable. Nothing is decided by their values.
     "kbroker/security/authentication/sasl/scram.py": {"secrets"},
     "kbroker/security/authentication/scram_users.py": {"secrets"},
-    "kbroker/security/authentication/tls/contexts.py": {"secrets"},
     "kbroker/security/authentication/tls/authority.py": {"datetime"},  # two fixed dates
-    "kbroker/local/variables/zookeeper.py": {"socket"},  # only the commands call it
     "kbroker/common/clock.py": {"time"},
     "kbroker/config/parsers/listeners.py": {"socket"},  # this machine's name
     "kbroker/broker/coordinators/runtime/deadlines.py": {"id"},  # its entries have their own order
@@ -51,10 +49,6 @@ SEAMS = {
     "kbroker/common/temporary.py": {
         "os.urandom"
     },  # names a real directory, so it must not be predictable
-    "kbroker/broker/server/readiness.py": {
-        "select",
-        "selectors",
-    },  # for transports with a descriptor
     "kbroker/common/network/local_hosts.py": {"socket"},  # only for listeners on every interface
     "kbroker/common/network/transport.py": {"socket"},
     "kbroker/common/network/binding.py": {"socket"},  # for that transport
@@ -116,16 +110,15 @@ def test_the_checker_finds_uses_of_real_time_and_unseeded_randomness(
 
 @pytest.mark.slow
 def test_the_product_uses_real_time_and_randomness_only_in_its_listed_modules() -> None:
-    found = []
+    found: dict[tuple[str, str], int] = {}
     for folder in FOLDERS:
         for path in sorted((ROOT / folder).rglob("*.py")):
             name = path.relative_to(ROOT).as_posix()
-            if name.startswith(NOT_SIMULATED) or path.resolve() != path:
-                continue
-            allowed = SEAMS.get(name, set())
-            found += [
-                f"{name}:{line} {what}"
-                for line, what in unseeded(ast.parse(path.read_text("utf-8")))
-                if what not in allowed
-            ]
-    assert found == []
+            if not name.startswith(NOT_SIMULATED) and path.resolve() == path:
+                uses = unseeded(ast.parse(path.read_text("utf-8")))
+                found |= {(name, what): line for line, what in uses}
+    listed = {(name, what) for name, allowed in SEAMS.items() for what in allowed}
+    gone = [each for each in NOT_SIMULATED if not (ROOT / each).exists()]
+    stale = [*gone, *sorted(listed - found.keys())]
+    assert not stale, "These have moved or are gone. Update SEAMS or NOT_SIMULATED in this test."
+    assert {use: line for use, line in found.items() if use not in listed} == {}
