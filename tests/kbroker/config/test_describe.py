@@ -14,7 +14,7 @@ from kbroker.config.describe import (
     describe_group,
     describe_topic,
 )
-from kbroker.config.topic import GROUP_KEYS
+from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 
 STATIC = {
     "process.roles": "broker,controller",
@@ -162,10 +162,11 @@ def test_a_described_config_has_kafkas_value_source_type_and_synonyms(
 
 def test_describe_lists_every_public_key_and_internal_keys_only_if_set() -> None:
     entries = described()
-    assert len(entries["topic"]) == 37
+    assert entries["topic"].keys() == {name for name, key in TOPIC_KEYS.items() if not key.internal}
     assert "internal.segment.bytes" not in entries["topic"]
-    # 349 public keys, broker.id, my.own.key and a throttle.
-    assert len(entries["broker"]) == 352
+    public = {name for name, key in BrokerConfig().keys.items() if not key.internal}
+    others = {"broker.id", "my.own.key", "leader.replication.throttled.rate"}
+    assert entries["broker"].keys() == public | others
     assert set(entries["cluster"]) == {"log.retention.ms", "min.insync.replicas"}
     topic = DynamicConfigs(BrokerConfig(), {(2, "t"): {"internal.segment.bytes": "9"}}).topic("t")
     assert "internal.segment.bytes" in {entry.name for entry in describe_topic(topic)}
