@@ -585,7 +585,9 @@ def broken(mutant: Mutant) -> Iterator[str]:
             source, target = ROOT / name, Path(directory) / name
             target.parent.mkdir(parents=True, exist_ok=True)
             if source.is_dir():
-                ignored = shutil.ignore_patterns("__pycache__")
+                # With Python's bytecode, only the changed file is compiled again. That of pytest
+                # would name the original's files.
+                ignored = shutil.ignore_patterns("*-pytest-*.pyc")
                 shutil.copytree(source, target, symlinks=True, ignore=ignored)
             else:
                 shutil.copy(source, target)
@@ -612,7 +614,15 @@ def storms(mutant: Mutant, seeds: int) -> Found:
 
 
 def directed_test(mutant: Mutant, seeds_tried: str) -> Found:
-    failed = mutant.scenario and _first_failure(mutant, SCENARIOS, "-k", mutant.scenario)
+    if mutant.scenario is None:
+        return None
+    files = [
+        f"{SCENARIOS}/{path.name}"
+        for path in sorted((ROOT / SCENARIOS).glob("test_*.py"))
+        if mutant.scenario in path.read_text("utf-8")
+    ]
+    assert files, f"no file has {mutant.scenario}"
+    failed = _first_failure(mutant, *files, "-k", mutant.scenario)
     return (seeds_tried, failed[1]) if failed else None
 
 
