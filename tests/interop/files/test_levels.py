@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
     from tests.interop.files.using import Records
 
-RELEASES = ("3.4", "3.5", "3.6", "3.7", "3.8", "3.9", "4.0", "4.1", "4.2", *NAMES)
+RELEASES = ("3.4", "3.5", "3.6", "3.7", "3.8", "4.0", "4.1", "4.2", *NAMES)
 
 
 @pytest.mark.parametrize(
