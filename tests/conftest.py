@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 import trio.testing
-from hypothesis import settings
 
 from kbroker.pytest_plugin import _is_check_asked
 
+from . import randomness
 from .kit.signals import IS_WINDOWS, restore_signals
 from .on_windows import OnWindows
 from .sim.simulator.clock import BusyThreads, patient_clock
@@ -25,12 +25,6 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Iterator
 
 YOUNG_OBJECTS_MAX = 20_000  # with Python's own threshold, collections take a tenth of the time
-
-# The same examples each time, so that a failure is due to the change. For others:
-# `pytest --hypothesis-profile new`.
-settings.register_profile("kbroker", deadline=None, derandomize=True)
-settings.register_profile("new", deadline=None)
-settings.load_profile("kbroker")
 
 
 @pytest.fixture
@@ -52,6 +46,7 @@ turns = Turns()
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(Tiers())
+    config.pluginmanager.register(randomness)
     config.pluginmanager.register(Tracebacks(), "tracebacks")
     if IS_WINDOWS:
         config.pluginmanager.register(OnWindows())

@@ -1,6 +1,19 @@
-"""Keeps a simulation of whole brokers among the quick tests, with one of its seeds."""
+"""The seeds of randomized tests: fixed ones as parameters, and new ones from `.ci/full`."""
+
+import os
 
 import pytest
+
+# The sources of new input that the running test has used. tests/randomness.py checks its marks.
+sources_used = set()
+
+
+def read_seed(variable, default):
+    """Return the seed in an environment variable, and print it. `.ci/full` sets a new one."""
+    sources_used.add(variable)
+    seed = int(os.environ.get(variable, default))
+    print(f"{variable}={seed}")
+    return seed
 
 
 def slow_after_first(seeds):

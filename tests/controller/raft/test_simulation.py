@@ -6,19 +6,21 @@ import os
 
 import pytest
 
+from tests.kit.seeds import read_seed
+
 from .mutants import MUTANTS, Mutant, storms_to_find
 from .network import CONFIG
 from .storm import storm
 
-FIRST_SEED = int(os.environ.get("KBROKER_RAFT_SEED", "0"))
 SEEDS = int(os.environ.get("KBROKER_RAFT_SEEDS", "60"))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("tens", range(SEEDS // 10))
+@pytest.mark.random
 def test_acknowledged_records_survive_any_faults_and_all_logs_agree(tens: int) -> None:
-    acknowledged = 0
-    for seed in range(FIRST_SEED + 10 * tens, FIRST_SEED + 10 * tens + 10):
+    acknowledged, first = 0, read_seed("KBROKER_RAFT_SEED", 0) + 10 * tens
+    for seed in range(first, first + 10):
         try:
             acknowledged += len(storm(seed).model.acknowledged)
         except AssertionError as error:
@@ -30,9 +32,11 @@ def test_the_first_bootstrap_servers_rejoin_after_both_have_lost_their_disks():
     assert storm(771512).model.acknowledged
 
 
+@pytest.mark.random
 def test_acknowledged_records_survive_any_faults_without_pre_votes():
     config = CONFIG._replace(has_pre_vote=False, upgrades_kraft_version=False)
-    seeds = range(FIRST_SEED, FIRST_SEED + SEEDS // 6)
+    first = read_seed("KBROKER_RAFT_SEED", 0)
+    seeds = range(first, first + SEEDS // 6)
     assert sum(len(storm(seed, config=config).model.acknowledged) for seed in seeds) > 10
 
 

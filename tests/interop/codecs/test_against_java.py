@@ -26,6 +26,7 @@ from kbroker.wire.errors import EncodeError, ProtocolError
 from kbroker.wire.schema import versions_of
 from tests.interop.codecs.kafka_codecs import KafkaCodecs, as_json
 from tests.interop.releases.module import module_name
+from tests.kit.seeds import read_seed
 from tests.wire.random_messages import all_versions, random_message
 
 if TYPE_CHECKING:
@@ -34,10 +35,10 @@ if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
     from kbroker.wire.message import Message
 
+pytestmark = pytest.mark.random
 
 SAMPLES_GIVEN = os.environ.get("KBROKER_CODEC_SAMPLES", "10")
 SAMPLES = 200 if SAMPLES_GIVEN == "all" else int(SAMPLES_GIVEN)
-SEED = int(os.environ.get("KBROKER_CODEC_SEED", "0"))
 
 OLDEST = RELEASES[NAMES[0]]
 # Up to these releases, the same versions have fields with other names, or lack some.
@@ -106,7 +107,8 @@ def kafka(
 
 @pytest.fixture
 def rng(request: pytest.FixtureRequest) -> random.Random:
-    return random.Random(f"{SEED} {request.node.name}")
+    seed = read_seed("KBROKER_CODEC_SEED", 0)
+    return random.Random(f"{seed} {request.node.name}")
 
 
 @EVERY_VERSION

@@ -6,7 +6,6 @@ damaged at random. KBROKER_CODEC_SEED selects other random streams.
 
 from __future__ import annotations
 
-import os
 import random
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -18,6 +17,7 @@ from kbroker.compat.kit.lz4_streams import lz4_stream
 from kbroker.compat.line_process import LineProcess
 from kbroker.storage.errors import CompressionError
 from kbroker.storage.record.compression import Codec, decompress
+from tests.kit.seeds import read_seed
 from tests.storage.streams import (
     MAKERS,
     Case,
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.java]
 
-SEED = int(os.environ.get("KBROKER_CODEC_SEED", "0"))
 STREAMS = 1500
 SIZES = (0, 1, 5, 50, 300, 300, 3000, 9000, 70_000, 140_000)
 OTHERS: list[tuple[Codec, Callable[[bytes], bytes]]] = [
@@ -78,14 +77,15 @@ def test_the_expected_results_of_the_compression_cases_match_java(
     assert java.read(case.codec, case.stream) == case.content
 
 
+@pytest.mark.random
 def test_random_compressed_streams_decompress_as_they_do_in_java(java: Readers) -> None:
-    rng = random.Random(SEED)
+    rng = random.Random(read_seed("KBROKER_CODEC_SEED", 0))
     read = 0
     for number in range(STREAMS):
         codec = rng.choice(list(MAKERS))
         stream = any_stream(rng, codec)
         theirs = java.read(codec, stream)
-        assert ours(codec, stream) == theirs, f"seed {SEED}, number {number}: {stream.hex()}"
+        assert ours(codec, stream) == theirs, f"number {number}: {stream.hex()}"
         read += theirs is not None
     assert STREAMS // 4 < read < STREAMS
 

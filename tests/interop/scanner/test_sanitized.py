@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.kit.seeds import read_seed
+
 pytestmark = pytest.mark.full
 
 ROOT = Path(__file__).parents[3]
@@ -35,7 +37,7 @@ def test_damaged_records_cause_no_invalid_access_and_the_same_results(tmp_path, 
     build["compile_scanner"](ROOT / build["SOURCE"], module)
     assert b"__asan_report_load1" in module.read_bytes()
 
-    seed = os.environ.get("COMPAT_SEED", "1")
+    seed = str(read_seed("COMPAT_SEED", 1))
     done = sanitized(tmp_path, "-m", "tests.interop.scanner.fuzz", seed, str(CASES))
     assert (done.returncode, done.stdout) == (0, f"{CASES} cases agree\n"), done.stderr
 

@@ -31,6 +31,7 @@ from kbroker.storage.log_config import LogConfig
 from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.storage.record.batch import BatchHeader
 from kbroker.storage.record.builder import NewRecord, build_batch
+from tests.kit.seeds import read_seed
 from tests.sim.simulator.disk import PowerLoss, SimDisk
 from tests.storage.logs import append_batch
 
@@ -39,7 +40,6 @@ if TYPE_CHECKING:
     from kbroker.storage.log_dir.log_dir import LogDir
 
 SEEDS = int(os.environ.get("KBROKER_CRASH_SEEDS", "200"))
-FIRST_SEED = int(os.environ.get("KBROKER_CRASH_FIRST_SEED", "0"))
 LIVES = 3
 STEPS = 60
 PATH = "/data"
@@ -321,9 +321,10 @@ class World:
             assert self.disk.exists(segment.path(OFFSET_INDEX))
 
 
-@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + SEEDS))
-def test_a_power_loss_at_any_disk_call_leaves_a_valid_log(seed: int) -> None:
-    world = World(seed)
+@pytest.mark.random
+@pytest.mark.parametrize("number", range(SEEDS))
+def test_a_power_loss_at_any_disk_call_leaves_a_valid_log(number: int) -> None:
+    world = World(read_seed("KBROKER_CRASH_FIRST_SEED", 0) + number)
     for life in range(LIVES):
         world.disk.crash_at = world.disk.calls + world.rng.randint(1, 400)
         try:
@@ -338,9 +339,10 @@ def test_a_power_loss_at_any_disk_call_leaves_a_valid_log(seed: int) -> None:
         world.check()
 
 
-@pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + SEEDS // 2))
-def test_a_failed_disk_call_takes_the_log_offline_and_leaves_it_valid(seed: int) -> None:
-    world = World(seed)
+@pytest.mark.random
+@pytest.mark.parametrize("number", range(SEEDS // 2))
+def test_a_failed_disk_call_takes_the_log_offline_and_leaves_it_valid(number: int) -> None:
+    world = World(read_seed("KBROKER_CRASH_FIRST_SEED", 0) + number)
     world.open()
     for _ in range(LIVES):
         fails_at = world.rng.randrange(STEPS // 2)
