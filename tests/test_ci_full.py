@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+import os
 import re
 import shutil
 import subprocess
@@ -19,32 +20,129 @@ ROOT = Path(__file__).parents[1]
 REPLACEMENTS = [*mutants.MUTANTS, *mutants.OF_CLEANINGS, *mutants.OF_DIRECTED_TESTS]
 PARTS = """
 part disk "logs"
+minutes 50
+after storage
 part_disk() { check tests/disk; }
 part network "frames"
-part_network() { check_all tests/network; }
+minutes 15 estimated
+after wire kbroker/broker
+part_network() { check tests/network; }
 """
 
 on_linux = pytest.mark.skipif(sys.platform != "linux", reason="the bash of macOS is too old")
 
 
-@on_linux
-def test_only_the_named_parts_run_and_a_failed_one_fails_the_run(tmp_path):
+@pytest.fixture
+def full(tmp_path):
+    """Return a function that runs `.ci/full` with PARTS, and a pytest that fails for `disk`."""
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
     (tmp_path / ".ci/parts").write_text(PARTS)
     (tmp_path / ".venv/bin").mkdir(parents=True)
-    scripts = {"python": "", "pip": "", "pytest": 'echo "pytest $*"; [ "$2" != tests/disk ]'}
-    for name, script in scripts.items():
+    fake = 'echo "pytest $*"; env | grep _SEED=; case $* in *tests/disk*) exit 1; esac'
+    for name, script in {"python": "", "pip": "", "pytest": fake}.items():
         (tmp_path / ".venv/bin" / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / ".venv/bin" / name).chmod(0o755)
+    command, env = ["bash", tmp_path / ".ci/full"], {"PATH": os.environ["PATH"], "SEED": "77"}
+    return lambda *words: subprocess.run(
+        [*command, *words], env=env, capture_output=True, text=True
+    )
 
+
+@on_linux
+def test_only_the_named_parts_run_and_a_failed_one_fails_the_run(full):
     def run(*words):
-        command = ["bash", tmp_path / ".ci/full", *words, "-k", "a"]
-        done = subprocess.run(command, capture_output=True, text=True)
+        done = full(*words, "-k", "a")
         return done.returncode, re.findall(r"^pytest .* (\S+) -k a$", done.stdout, re.M)
 
     assert run("network") == (0, ["tests/network"])
     assert run() == (1, ["tests/disk", "tests/network"])
     assert run("nework") == (2, [])
+
+
+@on_linux
+def test_a_part_leaves_out_repeats_and_passes_its_seed_to_every_source_of_new_input(full):
+    sources = "".join(path.read_text("utf-8") for path in (ROOT / "tests").rglob("*.py"))
+    variables = {*re.findall(r'read_seed\("(\w+)"', sources)}
+
+    shown = full("network").stdout
+
+    assert "pytest -p tests.repeats -m full or not full " in shown
+    assert " --hypothesis-profile new --hypothesis-seed 77 " in shown
+    assert {*re.findall(r"^(\w+)=77$", shown, re.M)} == variables
+    # Without `read_seed`, nothing would check the test's marks.
+    assert re.findall(r'(?:environ\.get\(|environ\[|getenv\()"(\w+_SEED)"', sources) == []
+
+
+@on_linux
+def test_the_help_shows_each_parts_minutes_and_folders_and_the_sum(full):
+    assert full("--help").stdout.endswith(
+        "\ndisk: 50 min\n  logs\n  after a change in: storage\n"
+        "\nnetwork: 15 min, estimated\n  frames\n  after a change in: wire kbroker/broker\n"
+        "\nIn all: 65 min (1 h 05 min)\n"
+    )
+    assert full("network", "--help").stdout.endswith("In all: 15 min (0 h 15 min)\n")
+
+
+@on_linux
+def test_every_part_has_minutes_within_the_nightly_timeout_and_folders_that_exist():
+    shown = subprocess.check_output(["bash", ROOT / ".ci/full", "--help"], text=True)
+    pattern = r"^(\S+): (\d+) min(?:, estimated)?\n(?:  .*\n)+?  after a change in: (.+(?:\n  .+)*)"
+    described = re.findall(pattern, shown, re.M)
+    workflow = (ROOT / ".github/workflows/nightly.yml").read_text()
+
+    names = re.findall(r"^part (\S+)", (ROOT / ".ci/parts").read_text(), re.M)
+    assert [name for name, _, _ in described] == names
+    for name, minutes, folders in described:
+        assert 0 < int(minutes) < int(re.search(r"timeout-minutes: (\d+)", workflow)[1]), name
+        assert [each for each in folders.split() if not (ROOT / each).is_dir()] == [], name
+
+
+RANDOM_TESTS = """
+import pytest
+from hypothesis import given, strategies
+from tests.kit import seeds
+
+def draw(): seeds.read_seed('SOME', 0)
+def explore(): given(strategies.booleans())(lambda flag: None)()
+
+def test_unmarked_seed(): draw()
+def test_unmarked_examples(): explore()
+def test_fixed(): pass
+@pytest.mark.random
+def test_marked(): draw(), explore()
+@pytest.mark.full
+def test_long(): draw()
+@given(strategies.booleans())
+def test_given(flag): pass
+"""
+
+
+def run_in_small_checkout(folder, *options):
+    """Run RANDOM_TESTS with our plugins, as a file that `.ci/run` covers. Return the output."""
+    (folder / "tests/wire").mkdir(parents=True, exist_ok=True)
+    (folder / "tests/wire/test_it.py").write_text(RANDOM_TESTS)
+    (folder / "pytest.ini").write_text("[pytest]\nmarkers = full\n  random")
+    command = [sys.executable, "-P", "-m", "pytest", "-rpE", "-p", "tests.randomness", *options]
+    env = {"PATH": os.environ["PATH"], "PYTHONPATH": ROOT, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    return subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True).stdout
+
+
+@on_linux
+def test_a_test_that_takes_a_seed_or_examples_without_a_mark_fails(tmp_path):
+    shown = run_in_small_checkout(tmp_path)
+
+    assert re.findall(r"^ERROR \S+::test_(\w+)", shown, re.M) == [
+        "unmarked_seed",
+        "unmarked_examples",
+    ]
+    assert "the test uses SOME, so it needs the mark `random`" in shown
+
+
+@on_linux
+def test_of_a_file_that_ci_run_covers_a_part_runs_only_the_random_and_long_tests(tmp_path):
+    shown = run_in_small_checkout(tmp_path, "-p", "tests.repeats")
+
+    assert re.findall(r"^PASSED \S+::test_(\w+)", shown, re.M) == ["marked", "long", "given"]
 
 
 @on_linux

@@ -1,23 +1,16 @@
-"""The scripts in `.ci` together run every test, and name only tests that exist."""
+"""The scripts in `.ci` together run every test once, and name only tests that exist."""
 
-import argparse
 import re
-import shlex
-import shutil
-import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
+from . import ci_calls
+from .ci_calls import DISK, ROOT, STEPS, is_below, parse_call, same_variant, selects
 from .on_windows import SKIPPED
 
-ROOT = Path(__file__).parents[1]
-STEPS = re.findall(r"^step_(\S+)\(\)", (ROOT / ".ci/step").read_text(), re.M)
-STEPS_WITHOUT_PYTEST = {"readme-start", "readme-test", "setup", "lint"}
-PRINT_CALL = "printf call; printf ' %q' \"$@\"; echo"
 TEST_FILES = [
-    path.relative_to(ROOT)
+    path.relative_to(ROOT).as_posix()
     for top in ("tests", "compat")
     for path in (ROOT / top).rglob("test_*.py")
     if "node_modules" not in path.parts
@@ -26,83 +19,70 @@ TEST_FILES = [
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the bash of macOS is too old")
 
 
-def calls_in(output):
-    """Parse the calls of pytest that a script has printed."""
-    parser = argparse.ArgumentParser(allow_abbrev=False)
-    parser.add_argument("-m", dest="marks", default="")
-    parser.add_argument("-k", dest="names")
-    parser.add_argument("-p")
-    parser.add_argument("--kafka")
-    parser.add_argument("--ignore", action="append", default=[])
-    calls = []
-    for line in re.findall(r"^call (.*)", output, re.M):
-        call, words = parser.parse_known_args(shlex.split(line))
-        call.paths = [word for word in words if word.startswith(("tests", "compat"))]
-        calls.append(call)
-    return calls
-
-
 @pytest.fixture(scope="module")
-def calls_of_run(tmp_path_factory):
-    root = tmp_path_factory.mktemp("checkout")
-    shutil.copytree(ROOT / ".ci", root / ".ci")
-    shutil.copy(ROOT / "pyproject.toml", root)
-    (root / ".venv/bin").mkdir(parents=True)
-    scripts = {
-        ".venv/bin/python": f'exec {shlex.quote(sys.executable)} "$@"',
-        ".venv/bin/pytest": PRINT_CALL,
-        ".ci/installs": "",
-    }
-    for name, script in scripts.items():
-        (root / name).write_text(f"#!/usr/bin/env bash\n{script}\n")
-        (root / name).chmod(0o755)
-    commands = [["bash", root / ".ci/step", each] for each in {*STEPS} - STEPS_WITHOUT_PYTEST]
-    return calls_in("".join(subprocess.check_output(each, text=True) for each in commands))
+def calls_of_run():
+    return ci_calls.calls_of_run()
 
 
 @pytest.fixture(scope="module")
 def calls_of_full():
-    script = f"""
-        part() {{ :; }}; needs() {{ :; }}; check() {{ {PRINT_CALL}; }}
-        check_all() {{ check "$@"; }}
-        source .ci/parts
-        for each in $(compgen -A function part_); do "$each"; done
-    """
-    return calls_in(subprocess.check_output(["bash", "-ec", script], cwd=ROOT, text=True))
+    return ci_calls.calls_of_full()
 
 
-def is_below(file, folders):
-    return any(f"{file}/".startswith(f"{folder}/") for folder in folders)
+def plain(calls):
+    """Return the calls with the usual release and disk. A test under the checker counts as run."""
+    return [call for call in calls if call.variant.keys() <= {"kafka_check"}]
 
 
-def selects(call, file, marks, named_only):
-    """Return whether a call runs all of a file's tests that have exactly these marks."""
-    if call.names or call.kafka or is_below(file, call.ignore):
-        return False
-    if not is_below(file, call.paths) or (call.paths == ["tests"] and is_below(file, named_only)):
-        return False
-    return eval(call.marks or "True", {each: each in marks for each in ("slow", "full", "java")})
-
-
-@pytest.mark.parametrize("marks", [(), ("slow",), ("full",), ("java",)], ids=str)
-def test_a_test_with_any_mark_in_any_file_runs_in_its_script(
-    marks, calls_of_run, calls_of_full, pytestconfig
+@pytest.mark.parametrize("marks", [(), ("slow",), ("full",), ("java",), ("random",)], ids=str)
+def test_a_test_with_any_mark_in_any_file_runs_in_its_script_and_in_at_most_one_part(
+    marks, calls_of_run, calls_of_full
 ):
-    core, named_only = map(pytestconfig.getini, ("testpaths", "norecursedirs"))
-    missed = []
+    of_run, of_full = plain(calls_of_run), plain(calls_of_full)
+    missed, doubled = [], []
     for file in TEST_FILES:
-        if "full" in marks:
-            calls = calls_of_full
-        elif is_below(file, ["tests/interop", "tests/bench"]):
-            calls = calls_of_run + calls_of_full
-        elif is_below(file, core) and "slow" not in marks:
-            continue  # the README's command runs it
-        else:
-            calls = calls_of_run
-        if not any(selects(call, file, marks, named_only) for call in calls):
+        parts = sum(selects(call, file, marks) for call in of_full)
+        needs_part = "full" in marks or "random" in marks
+        if parts > 1:
+            doubled.append(file)
+        if parts and (needs_part or is_below(file, ["tests/interop", "tests/bench"])):
+            continue
+        if needs_part or not any(selects(call, file, marks) for call in of_run):
             missed.append(file)
     assert len(TEST_FILES) > 500
-    assert missed == []
+    assert (missed, doubled) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("node_id", "options", "disk", "is_kept"),
+    [
+        ("tests/a/test_a.py::test_a", "", "", False),
+        ("tests/a/test_a.py::test_a", "", "windows", True),
+        ("tests/a/test_a.py::test_a", "--kafka 3.9", "", True),
+        ("tests/a/test_a.py::test_a", "--kafka-check", "", True),
+        ("tests/a/test_a.py::test_a", "--kills=9", "", True),
+        ("tests/a/mutants.py::test_a", "", "", True),
+        ("tests/ignored/test_a.py::test_a", "", "", True),
+        ("tests/interop/a/test_a.py::test_a", "", "", True),
+        ("tests/interop/b/test_a.py::test_a[two]", "", "", False),
+        ("tests/interop/b/test_a.py::test_a[three]", "", "", True),
+        ("compat/test_a.py::test_a[1]", "--kafka 3.9", "", False),
+        ("compat/test_a.py::test_also", "--kafka 3.9", "", True),
+    ],
+)
+def test_a_part_drops_a_test_only_if_ci_run_has_it_with_the_same_release_disk_and_options(
+    node_id, options, disk, is_kept, monkeypatch
+):
+    calls = [
+        parse_call(["--ignore=tests/ignored", "tests"]),
+        parse_call(["-k", "one or two", "tests/interop/b"]),
+        parse_call(["--kafka", "3.9", "compat/test_a.py::test_a"]),
+    ]
+    monkeypatch.setenv(DISK, disk)
+
+    covering = [call for call in same_variant(calls, options.split()) if selects(call, node_id, ())]
+
+    assert (covering == []) is is_kept
 
 
 def test_ci_run_runs_every_step_and_no_part_has_the_name_of_one():
@@ -126,10 +106,8 @@ def paths_in_workflows():
             yield from (start.rstrip(".") + end for end in ends.split(","))
 
 
-def test_every_path_that_a_script_or_a_skip_list_names_exists(
-    calls_of_run, calls_of_full, pytestconfig
-):
+def test_every_path_that_a_script_or_a_skip_list_names_exists(calls_of_run, calls_of_full):
     named = [each for call in calls_of_run + calls_of_full for each in call.paths + call.ignore]
-    named += [*pytestconfig.getini("testpaths"), *SKIPPED, *paths_in_workflows()]
+    named += [*SKIPPED, *paths_in_workflows()]
     assert {"tests/sim", "tests/interop/streams", "tests/kbroker/local"} <= {*named}
     assert [each for each in named if not exists(each)] == []

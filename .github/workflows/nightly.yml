@@ -27,7 +27,7 @@ jobs:
     env:
       KBROKER_VERSIONS: ${{ matrix.versions }}
     runs-on: ubuntu-latest
-    timeout-minutes: 40    # 20 for a part, and the installs
+    timeout-minutes: 80    # the longest of .ci/parts, and the installs
     steps:
       - uses: actions/checkout@v6
       - id: part
