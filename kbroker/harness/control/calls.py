@@ -1,9 +1,11 @@
-"""The remote calls from the test hub (`Hub`) to the `Agent` that runs beside each broker.
+"""The remote calls between the test hub (`Hub`) and the `Agent` that runs beside each broker.
 
     status = await node.ask(Calls.status)
+    hit, is_active = await ask_hub(call_hub, HubCalls.take, rule=3)
 
-`Agent` implements them. They are declared here because importing the agent imports the broker,
-which commands such as `kbroker control` do not need.
+`Agent` implements `Calls`, and `NodeServer` implements `HubCalls`. They are declared here so that
+neither side imports the other. The agent imports the broker, which commands such as
+`kbroker control` do not need.
 
 A call may be sent to another process, as a name and keyword arguments. So parameters are
 keyword-only, and arguments and results must be of built-in types, not subclasses (`messages.py`).
@@ -11,13 +13,30 @@ keyword-only, and arguments and results must be of built-in types, not subclasse
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NotRequired, Protocol, TypeAlias, TypedDict
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Concatenate,
+    NotRequired,
+    ParamSpec,
+    Protocol,
+    TypeAlias,
+    TypedDict,
+    TypeVar,
+)
 
 if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
     from kbroker.harness.check.events import Packed
 
     from .journal import Dropped, PackedEntry
+    from .link import Call
     from .messages import Fields
+
+    P = ParamSpec("P")
+    T = TypeVar("T")
+    HubMethod: TypeAlias = Callable[Concatenate["HubCalls", P], Awaitable[T]]
 
     class AgentStatus(TypedDict):
         """The state of a node. Its addresses and metadata offset are present only while it runs."""
@@ -193,3 +212,42 @@ class Calls(Protocol):
 
     async def compact(self, *, topic: str) -> None:
         """Compact this node's replicas of a topic up to their ends."""
+
+
+class HubCalls(Protocol):
+    """The methods that a node can call on its test hub."""
+
+    async def join(
+        self, *, node: int, modes: tuple[Any, ...], storage: tuple[list[str], str, dict[str, str]]
+    ) -> Fields:
+        """Register a node, and return the state for `Calls.set_state`."""
+
+    async def take(self, *, rule: int, is_lookup: bool = False) -> tuple[int, bool]:
+        """Count a match of a fault rule. Return its hits if it fires, and whether it is active."""
+
+    async def hold(self, *, rule: int, hit: int) -> None:
+        """Wait until a held request is released."""
+
+    async def provoke(self, *, facts: tuple[Any, ...]) -> Fields | None:
+        """Return the fault rule that a drill, or else chaos mode, picks for a request, or None."""
+
+    async def refused(self, *, kind: str) -> None:
+        """Count a refusal by strict mode."""
+
+    async def failed(self, *, origin: str, text: str) -> None:
+        """Report a contained exception."""
+
+    async def event(self, *, event: tuple[Any, ...]) -> None:
+        """Add an `Event`, as a plain tuple, to the report of a failed test."""
+
+    async def auto_created(self, *, topic_id: bytes) -> None:
+        """Mark a topic as created automatically, for the report of a failed test."""
+
+
+async def ask_hub(
+    call_hub: Call, method: HubMethod[P, T], /, *unused: P.args, **arguments: P.kwargs
+) -> T:
+    """Call a method of `HubCalls`, locally or remotely. Raises ControlError."""
+    assert not unused, "the parameters of HubCalls are keyword-only"
+    result: T = await call_hub(method.__name__, arguments)
+    return result

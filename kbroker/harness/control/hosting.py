@@ -24,11 +24,11 @@ from kbroker.system.processes import raise_descriptor_limit
 
 from .accepting import serve_socket
 from .agent.agent import Agent
-from .calls import Calls
+from .calls import Calls, HubCalls
 from .errors import ControlError
 from .failure_report import report_lines
 from .hub import Clock, Hub, Snapshot
-from .hub_calls import HubCalls
+from .hub_calls import NodeServer
 from .link import CLOSED, Link, LinkClosed, plain_nursery, receive_until
 from .messages import HubAddress
 from .node import ask_all
@@ -184,7 +184,7 @@ async def _compare_topics(hub: Hub, wanted: Sequence[TopicSpec]) -> None:
 async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> Any:
     """Dispatch a test operation, or an internal call from a node or from `kbroker.testing`."""
     if name in vars(HubCalls) and not name.startswith("_"):
-        return await getattr(HubCalls(hub, caller), name)(**arguments)
+        return await getattr(NodeServer(hub, caller), name)(**arguments)
     match name:
         case "failures":
             return await hub.known_failures()

@@ -122,12 +122,11 @@ class Hub:
     def release_of(self, node: Node) -> Release:
         return RELEASES[node.release or self.modes.release]
 
-    async def register(
+    def register(
         self, node_id: int, call: Call, modes: Modes, storage: tuple[list[str], str, dict[str, str]]
     ) -> Fields:
         """Add a node, or note its new process, and return its state. `call` reaches that node."""
-        is_first = not self.nodes
-        if is_first:
+        if not self.nodes:
             self._take_modes(modes)
         if node_id in self.nodes:
             self.history.note("test", f"start(node={node_id})")
@@ -135,23 +134,7 @@ class Hub:
         node.call, node.is_frozen, node.is_killed = call, False, False
         node.log_dirs, node.metadata_dir, node.keys = storage
         self.nodes = dict(sorted(self.nodes.items()))
-        state = self._state_for(node)
-        if is_first:
-            await self._attach_parts()
-        return state
-
-    async def _attach_parts(self) -> None:
-        """Start the checker and the drill's fault injection, if the nodes' settings enable them."""
-        if self.modes.check:
-            from .checking import Checking
-
-            checking = self.checking = Checking(self)
-            self.nursery.start_soon(checking.run)
-        if self.modes.drill is not None:
-            if self.interceptor is None:
-                assert self.make_interceptor is not None, "open_hub was given none"
-                self.interceptor = self.make_interceptor(self, self.modes.drill)
-            await self.interceptor.begin()
+        return self._state_for(node)
 
     def _take_modes(self, modes: Modes) -> None:
         """Enable the test modes that the first node is configured with. All nodes have the same."""

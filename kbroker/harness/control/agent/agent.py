@@ -27,9 +27,8 @@ from kbroker.config.parsers.listeners import (
     secure_listeners,
 )
 from kbroker.config.unknown_keys import check_names
-from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.calls import Calls, HubCalls, ask_hub
 from kbroker.harness.control.errors import ControlError, InvalidArgument
-from kbroker.harness.control.hub_calls import HubCalls, ask_hub
 from kbroker.harness.control.link import LinkClosed, plain_nursery
 from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, FaultRule
 from kbroker.harness.control.targets import Filter
@@ -55,8 +54,7 @@ if TYPE_CHECKING:
     from kbroker.broker.node.settings import BrokerSettings
     from kbroker.common.clock import Clock
     from kbroker.common.network.transport import Network, Stream
-    from kbroker.harness.control.calls import AgentStatus, Assigned, Files, Observed
-    from kbroker.harness.control.hub_calls import HubMethod, P
+    from kbroker.harness.control.calls import AgentStatus, Assigned, Files, HubMethod, Observed, P
     from kbroker.harness.control.journal import Dropped, PackedEntry
     from kbroker.harness.control.link import Call
     from kbroker.harness.control.messages import Fields

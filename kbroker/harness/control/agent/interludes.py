@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.requests.services import CloseConnection
+from kbroker.harness.control.calls import HubCalls, ask_hub
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.hub_calls import HubCalls, ask_hub
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.rules import MOVED_BY
 

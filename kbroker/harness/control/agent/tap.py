@@ -20,7 +20,7 @@ from kbroker.broker.requests.services import CloseConnection
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.common.security.principal import CONTROL
 from kbroker.harness.control.acknowledgements import SHARE_APIS
-from kbroker.harness.control.hub_calls import HubCalls, ask_hub
+from kbroker.harness.control.calls import HubCalls, ask_hub
 from kbroker.harness.control.journal import Journal, new_entry
 from kbroker.harness.control.link import LinkClosed
 from kbroker.wire.errors import ErrorCode

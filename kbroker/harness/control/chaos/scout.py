@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.harness.control.acknowledgements import SHARE_APIS, ranges_in
+from kbroker.harness.control.calls import HubCalls, ask_hub
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.hub_calls import HubCalls, ask_hub
 from kbroker.harness.control.rules import READ_REPLICA_VERSION, FaultRule
 from kbroker.harness.control.targets import topic_of
 from kbroker.storage.record.batch import HEADER, MAGIC, MAGIC_AT, BatchHeader

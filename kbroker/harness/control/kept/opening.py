@@ -16,7 +16,7 @@ from kbroker.broker.node.settings import BrokerSettings
 from kbroker.client.errors import ClientError
 from kbroker.config import BrokerConfig
 from kbroker.harness.control.agent.agent import Agent
-from kbroker.harness.control.hub_calls import HubCalls
+from kbroker.harness.control.hub_calls import NodeServer
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations.waits import for_isr
 from kbroker.harness.control.polling import SETTLE_S
@@ -52,7 +52,7 @@ async def opened(hub: Hub, manifest: Manifest, directory: str) -> AsyncIterator[
 
     async def run(node: KeptNode, task_status: trio.TaskStatus[None]) -> None:
         async def call_hub(name: str, arguments: Fields) -> Any:
-            return await getattr(HubCalls(hub, agent.handle), name)(**arguments)
+            return await getattr(NodeServer(hub, agent.handle), name)(**arguments)
 
         settings = _settings(manifest, node, directory)
         agent: Agent = _Agent(settings, call_hub, is_temporary=True, network=network, clock=clock)

@@ -26,7 +26,7 @@ from kbroker.harness.control.checking import Checking
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.hosting import open_hub
 from kbroker.harness.control.hub import Modes
-from kbroker.harness.control.hub_calls import HubCalls
+from kbroker.harness.control.hub_calls import NodeServer
 from kbroker.harness.control.node import Node
 from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
 from kbroker.harness.control.targets import Filter
@@ -65,7 +65,7 @@ async def under_way(drill=BASELINE, **trigger):
 
 
 async def provoke(hub, facts=PRODUCE):
-    return await HubCalls(hub, None).provoke(facts=tuple(facts))
+    return await NodeServer(hub, None).provoke(facts=tuple(facts))
 
 
 async def is_reached(drilling):

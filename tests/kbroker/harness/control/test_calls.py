@@ -1,4 +1,4 @@
-"""The hub's calls to agents. mypy checks their names, arguments and results."""
+"""The calls between the hub and its agents. mypy checks their names, arguments and results."""
 
 import inspect
 import subprocess
@@ -7,16 +7,18 @@ import sys
 import pytest
 
 from kbroker.harness.control.agent.agent import Agent
-from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.calls import Calls, HubCalls
+from kbroker.harness.control.hub_calls import NodeServer
 
 
-def test_the_agent_implements_each_call_with_keyword_only_parameters():
-    names = [name for name in vars(Calls) if not name.startswith("_")]
-    assert "status" in names
+@pytest.mark.parametrize(("calls", "side"), [(Calls, Agent), (HubCalls, NodeServer)])
+def test_each_side_implements_each_call_with_keyword_only_parameters(calls, side):
+    names = [name for name in vars(calls) if not name.startswith("_")]
+    assert names
     for name in names:
-        _, *parameters = inspect.signature(vars(Calls)[name]).parameters.values()
+        _, *parameters = inspect.signature(vars(calls)[name]).parameters.values()
         assert all(each.kind is each.KEYWORD_ONLY for each in parameters), name
-        assert inspect.signature(vars(Agent)[name]) == inspect.signature(vars(Calls)[name])
+        assert inspect.signature(vars(side)[name]) == inspect.signature(vars(calls)[name])
 
 
 @pytest.mark.slow
