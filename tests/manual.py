@@ -26,6 +26,10 @@ NUMBERS = {word: number for number, word in enumerate(WORDS, 1)}
 NUMBERS |= {"fifteen": 15, "twenty": 20, "thirty": 30, "sixty": 60}
 SECONDS = {"ms": 0.001, "s": 1, "second": 1, "minute": 60, "hour": 3600, "day": 86400}
 NUMBER = rf"\d[\d,]*(?:\.\d+)?|{'|'.join(NUMBERS)}"
+REWORDED = (
+    "The product is not at fault: the test does not recognize the manual's wording. "
+    "Make either the page's wording or the test's pattern follow the other."
+)
 
 
 @cache
@@ -99,7 +103,7 @@ def found_in(some_pages, pattern):
     found = [
         (page, each) for page, text in some_pages.items() for each in re.findall(pattern, text)
     ]
-    assert found, pattern
+    assert found, f"Nothing matches {pattern}. {REWORDED}"
     return found
 
 

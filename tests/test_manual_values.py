@@ -18,10 +18,25 @@ from kbroker.drills.run.results import results_command
 from kbroker.drills.run.system import feeding, live_system, system_start
 from kbroker.harness.control.operations.waits import TIMEOUT_S
 from kbroker.harness.control.seed import read_seed
-from tests.manual import NUMBER, ROOT, SECONDS, blocks, found_in, number, prose, source, user_pages
+from tests.manual import (
+    NUMBER,
+    REWORDED,
+    ROOT,
+    SECONDS,
+    blocks,
+    found_in,
+    number,
+    prose,
+    source,
+    user_pages,
+)
 
 KEYS = BROKER_KEYS | TOPIC_KEYS | GROUP_KEYS
 DURATION = rf"\b({NUMBER}) ({'|'.join(SECONDS)})s?\b"
+DIFFERS = (
+    "The manual and the code give different values, so correct the page. If the sentence is about "
+    "something else, reword it or narrow this test's pattern."
+)
 
 
 def sentences():
@@ -51,8 +66,9 @@ def test_a_sentence_on_a_time_limit_gives_its_default(subject, default_s):
         for page, sentence in sentences()
         if (durations := re.findall(DURATION, sentence)) and re.search(subject, sentence)
     ]
-    assert stated
-    assert [(page, sentence) for page, sentence, times in stated if default_s not in times] == []
+    assert stated, REWORDED
+    wrong = [(page, sentence) for page, sentence, times in stated if default_s not in times]
+    assert wrong == [], DIFFERS
 
 
 def test_a_default_that_follows_a_key_is_the_default_of_that_key():
@@ -68,13 +84,14 @@ def test_a_default_that_follows_a_key_is_the_default_of_that_key():
         pattern = rf"\n\| `([\w.]+)`[^|]*\| {value} \|"
         stated += [(page, *each) for each in re.findall(pattern, rows.replace("TYPE", "consumer"))]
     stated = [each for each in stated if each[1] in KEYS]
-    assert len(stated) > 5
+    assert len(stated) > 5, REWORDED
     for page, key, text, unit in stated:
         default = KEYS[key].default
         if text.startswith("`"):
-            assert text.strip("`") == str(default).lower(), (page, key)
+            assert text.strip("`") == str(default).lower(), f"{page}, {key}: {DIFFERS}"
         else:
-            assert number(text) * (SECONDS[unit] * 1000 if unit else 1) == default, (page, key)
+            factor = SECONDS[unit] * 1000 if unit else 1
+            assert number(text) * factor == default, f"{page}, {key}: {DIFFERS}"
 
 
 def test_every_exit_status_is_the_one_for_its_kind_of_failure():
@@ -85,23 +102,24 @@ def test_every_exit_status_is_the_one_for_its_kind_of_failure():
         for each in re.findall(status, sentence)
         if int(each) < 256  # the others are statuses of HTTP
     ]
-    assert len(stated) > 5
+    assert len(stated) > 5, REWORDED
     for page, sentence, each in stated:
         if page == "docs/compat.md":
-            assert each in (0, 1, COMPAT_ERROR_STATUS), sentence
+            expected = {0, 1, COMPAT_ERROR_STATUS}
         elif re.search(r"drill|`--check`|tests pass|after a failure", sentence):
-            assert each == CHECK_FAILED_STATUS, (page, sentence)
+            expected = {CHECK_FAILED_STATUS}
         elif re.search(r"times out|`--timeout`|start fails", sentence):
-            assert each == ERROR_STATUS, (page, sentence)
+            expected = {ERROR_STATUS}
         else:
-            assert each in (0, ERROR_STATUS, CHECK_FAILED_STATUS), (page, sentence)
+            expected = {0, ERROR_STATUS, CHECK_FAILED_STATUS}
+        assert each in expected, f"{page}: {sentence}\n{DIFFERS}"
 
 
 def test_the_control_page_gives_the_http_status_of_each_error():
     code = re.findall(r"\(\w+, HTTPStatus\.(\w+)\)", source("kbroker/services/web/control.py"))
     stated = re.findall(r"(?<![\d,])[45]\d\d\b", prose(user_pages()["docs/control.md"]))
-    assert code
-    assert {HTTPStatus[name] for name in code} <= set(map(int, stated))
+    assert code, "The table of statuses has moved or changed its form. Update this test's pattern."
+    assert {HTTPStatus[name] for name in code} <= set(map(int, stated)), "Add it to control.md."
 
 
 def test_the_versions_to_install_are_those_of_the_project():
@@ -117,27 +135,30 @@ def test_the_start_and_the_idle_memory_in_the_readme_are_those_of_the_benchmarks
     cell = r" ([\d,.]+ [\w/]+)(?: \([^)]*\))? \|"  # a median and its unit, without the range
     rows = re.findall(rf"(?m)^\| ([^|]+) \| \d+ \|{cell}{cell}", benchmarks)
     measured = {title: (ours, theirs) for title, ours, theirs in rows}
-    ours_s, theirs_s = (float(each.removesuffix(" s")) for each in measured["start to ready"])
-    ours_mb, theirs_mb = measured["memory, idle"]
-    assert (
-        f"starts in **{ours_s:.1f} s** and idles at **{ours_mb}**, "
-        f"where Apache Kafka needs {theirs_s:.1f} s and {theirs_mb}"
-    ) in " ".join(readme.split())
+    assert {"start to ready", "memory, idle"} <= measured.keys(), REWORDED
+    starts = [f"{float(each.removesuffix(' s')):.1f} s" for each in measured["start to ready"]]
+    opening = " ".join(prose(readme).partition("\n## ")[0].split())
+    stated = re.findall(r"\d[\d,.]* (?:s|MB)\b", opening)
+    # In any wording, kbroker's figure comes before Apache Kafka's.
+    for figures, unit in ((starts, " s"), (list(measured["memory, idle"]), " MB")):
+        assert [each for each in stated if each.endswith(unit)][:2] == figures, (
+            "The README's opening must give these figures of benchmarks.md, with kbroker's first."
+        )
 
 
 def test_the_readme_names_a_broker_as_ahead_only_if_the_ranges_of_five_runs_are_apart():
     readme, benchmarks = (user_pages()[each] for each in ("README.md", "docs/benchmarks.md"))
-    table = readme.partition("| ahead |\n|---|---|---|---|\n")[2].partition("\n\n")[0]
-    rows = [line.strip("| ").split(" | ") for line in table.splitlines()]
-    assert rows
-    for title, ours, theirs, ahead in rows:
-        assert f"| 5 | {ours} | {theirs} |" in benchmarks, title
+    row = r"(?m)^\| ([^|]+) \| (\d[^|]+) \| (\d[^|]+) \| ([^|]+) \|$"
+    for _, (title, ours, theirs, ahead) in found_in({"README.md": readme}, row):
+        is_measured = f"| 5 | {ours} | {theirs} |" in benchmarks
+        assert is_measured, f"{title}: benchmarks.md has no row of five runs with these figures."
         (our_low, our_high), (their_low, their_high) = (
             map(number, re.search(r"\((\S+) to (\S+)\)", each).groups()) for each in (ours, theirs)
         )
         is_level = our_low <= their_high and their_low <= our_high
         is_better = our_low > their_low if "/s " in ours else our_low < their_low
-        assert ahead == ("level" if is_level else "kbroker" if is_better else "Apache Kafka"), title
+        expected = "level" if is_level else "kbroker" if is_better else "Apache Kafka"
+        assert ahead == expected, f"{title}: correct the README's last column."
 
 
 def test_every_seed_file_in_the_manual_is_read(tmp_path):
@@ -147,7 +168,7 @@ def test_every_seed_file_in_the_manual_is_read(tmp_path):
         for code in blocks(text, "json")
         if code.startswith('{"topic"') and "{{" not in code and '"subject"' not in code
     ]
-    assert seeds
+    assert seeds, REWORDED
     for code in seeds:
         (tmp_path / "seed.jsonl").write_text(code, "utf-8")
         read_seed(str(tmp_path / "seed.jsonl"))
