@@ -25,6 +25,13 @@ import kbroker.common.java_order
 import kbroker.controller
 import kbroker.storage
 import kbroker.wire
+from kbroker.broker.coordinators.group.classic.group import ClassicGroup
+from kbroker.broker.coordinators.group.shard import GroupShard
+from kbroker.broker.coordinators.transaction.shard import TransactionShard
+from kbroker.broker.errors import refusal
+from kbroker.broker.partitions.fetch_sessions import FetchPartition
+from kbroker.broker.partitions.partition import Partition
+from kbroker.controller.image.metadata_image import MetadataImage
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -43,13 +50,16 @@ _SERVER: Final = kbroker.broker.server.__path__[0] + os.sep
 _ORDER: Final = kbroker.common.java_order.__file__  # it concerns the order of all parts
 _MARK: Final = "# No fault injection:"
 NO_SEAMS: Final = {
-    "FetchPartition.__init__": "holds values",
-    "Partition.add_listener": "puts into a set",
-    "Partition.remove_listener": "takes out of a set",
-    "ClassicGroup.park_join": "is the middle of a change of a group's members",
+    FetchPartition.__init__.__qualname__: "holds values",
+    Partition.add_listener.__qualname__: "puts into a set",
+    Partition.remove_listener.__qualname__: "takes out of a set",
+    ClassicGroup.park_join.__qualname__: "is the middle of a change of a group's members",
 }
 # Records in the log are being replayed, and can no longer be refused.
-_REPLAYS: Final = ("MetadataImage.apply", "GroupShard.replay", "TransactionShard.replay_written")
+_REPLAYS: Final = {
+    each.__qualname__
+    for each in (MetadataImage.apply, GroupShard.replay, TransactionShard.replay_written)
+}
 # The attributes that show which part an object concerns.
 _ATTRIBUTES: Final = (
     "topic",
@@ -178,7 +188,7 @@ class Watch:
 
 def _is_guard(code: CodeType) -> bool:
     """Return True if the function turns any exception into a result."""
-    if "refusal" in code.co_names:
+    if refusal.__name__ in code.co_names:
         return True
     return "Exception" in code.co_names and any(
         line in _catch_all_lines(code.co_filename) for _, _, line in code.co_lines()

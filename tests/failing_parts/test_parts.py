@@ -23,6 +23,7 @@ from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
 from kbroker.compat.kit.batches import batch
 from kbroker.config.describe import describe_topic
 from kbroker.config.parsers.topic_spec import TopicSpec
+from kbroker.storage.log.unified_log import Log
 from kbroker.storage.record.batch import CRC_AT, HEADER, LENGTH_AT, LOG_OVERHEAD, batch_crc
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
@@ -416,7 +417,7 @@ async def test_an_assertion_error_in_one_request_item_stops_the_broker(
         async with machine.broker(settings=SETTINGS) as client:
             world = World(machine, client)
             seams = await find_seams(world, case)
-            (append,) = [each for each in seams if each.code.co_qualname == "Log.append"]
+            (append,) = [each for each in seams if each.code is Log.append.__code__]
             await fail(world, case, append, broken)
 
     with pytest.raises(BaseExceptionGroup) as stopped:

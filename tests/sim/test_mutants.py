@@ -12,7 +12,11 @@ from .mutants import COPIED, MUTANTS, OF_CLEANINGS, OF_DIRECTED_TESTS, ROOT, Mut
 )
 def test_each_mutant_matches_exactly_one_place_in_its_source_file(mutant: Mutant) -> None:
     text = (ROOT / mutant.file).read_text("utf-8")
-    assert text.count(mutant.old) == 1
+    count = text.count(mutant.old)
+    assert count == 1, (
+        f"The product is not at fault: a name or a line of {mutant.file} has changed. In "
+        f"tests/sim/mutants.py, update this mutant's texts. It replaces {mutant.old!r}."
+    )
     assert mutant.new != mutant.old
 
 

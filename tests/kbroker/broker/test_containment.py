@@ -58,6 +58,7 @@ def plant(monkeypatch):
         module, _, path = place.partition(":")
         holder, _, name = path.rpartition(".")
         owner = resolve_name(f"kbroker.{module}:{holder}")
+        assert hasattr(owner, name), f"{place} was renamed or moved. Update its name in this test."
         original, calls = getattr(owner, name), []
 
         def fail_once(*arguments, **options):

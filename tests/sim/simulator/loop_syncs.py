@@ -8,6 +8,7 @@ stores it in a thread, and holds back its messages meanwhile.
 from __future__ import annotations
 
 import os
+import re
 import sys
 from functools import cache
 from pathlib import Path
@@ -65,7 +66,24 @@ def forbidden_callers(allowed: frozenset[str]) -> str | None:
                 return None
             callers.append(f"{path}:{frame.f_lineno} {name}")
         frame = frame.f_back
-    return " < ".join(callers)
+    stack = " < ".join(callers)
+    if gone := sorted(each for each in allowed if not _exists(each)):
+        return (
+            f"this may be only a rename, because {gone} is not in the source. Update MAY_SYNC in "
+            f"tests/sim/simulator/loop_syncs.py, or MAY_WAIT in tests/turns.py.\n{stack}"
+        )
+    return stack
+
+
+@cache
+def _exists(entry: str) -> bool:
+    """Return True if the entry's file exists, and defines its class and its function."""
+    file_name, _, function = entry.partition(":")
+    path = Path(ROOT, file_name)
+    if not path.exists():
+        return False
+    defined = re.findall(r"(?:class|def) (\w+)", path.read_text("utf-8"))
+    return not function or set(function.split(".")) <= set(defined)
 
 
 @cache
