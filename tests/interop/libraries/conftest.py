@@ -6,9 +6,10 @@ import shutil
 
 import pytest
 
+from tests.interop.libraries.archive import built_archive
 from tests.interop.libraries.java_projects import SHORT_LIVED
 from tests.interop.libraries.pages import follow, make_clone
-from tests.interop.libraries.stranger import Stranger, built_archive
+from tests.interop.libraries.stranger import Stranger
 
 
 @pytest.fixture(scope="session")

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import faulthandler
-import fcntl
-import hashlib
 import os
 import pwd
 import shutil
 import subprocess
-import sys
 import tempfile
 from contextlib import suppress
 from pathlib import Path
@@ -21,25 +18,6 @@ ROOT = Path(__file__).resolve().parents[3]
 # What shell scripts, such as Maven's and npm's, expect on the PATH.
 BASICS = ("sh", "bash", "env", "cat", "dirname", "basename", "expr", "ls", "readlink", "sed")
 BASICS += ("tr", "uname", "which", "sleep", "xargs")
-
-
-def built_archive() -> Path:
-    """Return the archive's folder, which is built once for each state of the source.
-
-    KBROKER_TEST_ARCHIVE names a folder that is built already.
-    """
-    if given := os.environ.get("KBROKER_TEST_ARCHIVE"):
-        return Path(given)
-    # Not in the checkout or a home directory, which the other user may be unable to enter.
-    place = hashlib.sha256(bytes(ROOT)).hexdigest()[:12]
-    home = Path(tempfile.gettempdir(), f"kbroker-archive-{os.getuid()}-{place}")
-    home.mkdir(exist_ok=True)
-    assert home.stat().st_uid == os.getuid(), f"{home} belongs to another user"
-    with (home / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        command = [ROOT / "packaging/archive/build", home]
-        subprocess.run(command, env=os.environ | {"PYTHON": sys.executable}, check=True)
-    return home / "kbroker"
 
 
 class Stranger:
