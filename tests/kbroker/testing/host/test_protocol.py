@@ -346,7 +346,7 @@ def test_stop_fails_if_the_broker_has_crashed(host, tmp_path):
         (b'{"id": 7, "method": "call", "params": {"broker": 1}}', 7, "operation is missing"),
         (b'{"id": 7, "x": "' + b"x" * (2 * LINE_MAX) + b'"}', 7, "larger than 16 MiB"),
     ],
-    ids=lambda value: str(value)[:40],
+    ids=lambda value: str(value[:40] if isinstance(value, bytes) else value)[:40],
 )
 def test_a_wrong_request_gets_one_error_and_the_host_goes_on(host, line, request_id, words):
     host.write(b"\n" + line)
