@@ -55,7 +55,8 @@ class Readers:
 
     def heard(self, request: FetchRequest, ctx: RequestContext, topic_name: TopicName) -> None:
         key = id(ctx.connection)
-        reader = self._readers[key] = self._readers.pop(key, None) or self._new(ctx.connection)
+        known = self._readers.pop(key, None)  # to make it the last
+        reader = self._readers[key] = known or self._new(ctx.connection)
         reader.session_id = request.session_id if request.session_epoch > 0 else 0
         time_s = reader.time_s = monotonic_s()
         fetches, client_id = reader.fetches, ctx.client_id or ""
