@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,8 @@ LOGGING = {"debug", "info", "warning", "error", "exception"}
 
 
 def handlers(text: str) -> list[ast.ExceptHandler]:
+    if not re.search(r"except[\s\\]*\*", text):  # few files need the slow parser
+        return []
     tries = [each for each in ast.walk(ast.parse(text)) if isinstance(each, ast.TryStar)]
     return [handler for each in tries for handler in each.handlers]
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
 ROOT = Path(__file__).resolve().parent.parent
 FILES = [path for folder in ("tests", "compat") for path in sorted((ROOT / folder).rglob("*.py"))]
@@ -45,9 +45,9 @@ def swallows(node: ast.AST) -> bool:
     return isinstance(node, (ast.With, ast.AsyncWith)) and is_broad(node)
 
 
-def swallowed(tree: ast.Module) -> Iterator[int]:
+def swallowed(nodes: Iterable[ast.AST]) -> Iterator[int]:
     """Yield the lines of assertions whose failure would be caught."""
-    for node in ast.walk(tree):
+    for node in nodes:
         if not swallows(node):
             continue
         for statement in node.body:  # type: ignore[attr-defined]
@@ -56,9 +56,9 @@ def swallowed(tree: ast.Module) -> Iterator[int]:
                     yield each.lineno
 
 
-def borrowed(tree: ast.Module) -> Iterator[str]:
+def borrowed(nodes: Iterable[ast.AST]) -> Iterator[str]:
     """Yield the names of imported test modules."""
-    for node in ast.walk(tree):
+    for node in nodes:
         names: list[str] = []
         if isinstance(node, ast.ImportFrom):
             names = [node.module or "", *(alias.name for alias in node.names)]
@@ -67,9 +67,9 @@ def borrowed(tree: ast.Module) -> Iterator[str]:
         yield from (name for name in names if name.startswith("test_") or ".test_" in name)
 
 
-def ignored_clocks(tree: ast.Module) -> Iterator[str]:
+def ignored_clocks(nodes: Iterable[ast.AST]) -> Iterator[str]:
     """Find clocks in `usefixtures`. pytest-trio only uses a clock that is a test's argument."""
-    for node in ast.walk(tree):
+    for node in nodes:
         match node:
             case ast.Call(func=ast.Attribute(attr="usefixtures"), args=args):
                 names = (each.value for each in args if isinstance(each, ast.Constant))
@@ -78,7 +78,7 @@ def ignored_clocks(tree: ast.Module) -> Iterator[str]:
 
 def test_the_checker_finds_a_clock_fixture_that_usefixtures_would_ignore() -> None:
     tree = ast.parse("pytestmark = pytest.mark.usefixtures('other', 'autojump_clock')")
-    assert list(ignored_clocks(tree)) == ["autojump_clock"]
+    assert list(ignored_clocks(ast.walk(tree))) == ["autojump_clock"]
 
 
 @pytest.mark.parametrize(
@@ -98,7 +98,7 @@ def test_the_checker_finds_a_clock_fixture_that_usefixtures_would_ignore() -> No
 def test_the_checker_finds_an_assertion_that_an_except_clause_swallows(
     source: str, lines: list[int]
 ) -> None:
-    assert list(swallowed(ast.parse(source))) == lines
+    assert list(swallowed(ast.walk(ast.parse(source)))) == lines
 
 
 @pytest.mark.parametrize(
@@ -112,18 +112,18 @@ def test_the_checker_finds_an_assertion_that_an_except_clause_swallows(
     ],
 )
 def test_the_checker_finds_imports_from_other_test_modules(source: str, found: list[str]) -> None:
-    assert list(borrowed(ast.parse(source))) == found
+    assert list(borrowed(ast.walk(ast.parse(source)))) == found
 
 
 @pytest.mark.slow
 def test_no_test_swallows_assertions_imports_a_test_module_or_ignores_its_clock() -> None:
     found = {}
     for path in FILES:
-        tree = ast.parse(path.read_text("utf-8"))
+        nodes = list(ast.walk(ast.parse(path.read_text("utf-8"))))
         found[path.relative_to(ROOT).as_posix()] = [
-            *swallowed(tree),
-            *borrowed(tree),
-            *ignored_clocks(tree),
+            *swallowed(nodes),
+            *borrowed(nodes),
+            *ignored_clocks(nodes),
         ]
     assert "tests/test_the_tests.py" in found
     assert {path: what for path, what in found.items() if what} == {}
