@@ -72,7 +72,7 @@ class SignedValidator:
         self._skew_ms = settings[Keys.sasl_oauthbearer_clock_skew_seconds] * 1000
         self._settings = settings
         self._clock = clock
-        self._keys: list[tuple[jwt.PyJWK, tuple[str, ...]]] = []
+        self._keys: list[tuple[dict[str, Any], tuple[str, ...]]] = []
         self._content: bytes | None = None  # the JWKS that was parsed last, valid or not
         self._problem: str | None = None  # why the keys could not be refreshed since then
         self._key_missed = trio.Event()
@@ -92,13 +92,14 @@ class SignedValidator:
 
     def _verify(self, token: str) -> dict[str, Any]:
         header = decode_part(token.partition(".")[0])
+        algorithm, key_id = header.get("alg"), header.get("kid")
         for key, algorithms in self._keys:
-            if header.get("alg") not in algorithms or header.get("kid") not in (None, key.key_id):
+            if algorithm not in algorithms or key_id not in (None, key.get("kid")):
                 continue
             try:
                 return jwt.decode(
                     token,
-                    key.key,
+                    jwt.PyJWK(key, algorithm),  # which is bound to one algorithm
                     algorithms=list(algorithms),
                     issuer=self._issuer or None,
                     audience=self._audience or None,
@@ -179,8 +180,8 @@ def _entries(content: bytes) -> list[Any]:
     raise EndpointError("the content is not a valid JWKS")
 
 
-def _signing_key(entry: Any) -> tuple[jwt.PyJWK, tuple[str, ...]] | None:
-    """Return an entry's key with its algorithms, or None if it must not verify signatures."""
+def _signing_key(entry: Any) -> tuple[dict[str, Any], tuple[str, ...]] | None:
+    """Return an entry's public members and algorithms, or None if it must not verify signatures."""
     if not isinstance(entry, dict):
         return None
     # Some providers write null for a member that is not set, and Kafka reads it that way.
@@ -197,4 +198,4 @@ def _signing_key(entry: Any) -> tuple[jwt.PyJWK, tuple[str, ...]] | None:
         return None  # RFC 7517 says to skip it, and the other keys must still be replaced
     if entry["kty"] == "RSA" and key.key.key_size < RSA_BITS_MIN:
         return None
-    return key, algorithms
+    return public, algorithms

@@ -120,4 +120,9 @@ def claims(now_s, **changes):
 
 
 def signed(content, key="first", key_id="first"):
-    return jwt.encode(content, signing_key(key), "ES256", {"kid": key_id})
+    return signed_with(content, signing_key(key), "ES256", {"kid": key_id})
+
+
+def signed_with(content, private_key, algorithm, headers=None):
+    members = jwt.get_algorithm_by_name(algorithm).to_jwk(private_key, as_dict=True)
+    return jwt.encode(content, jwt.PyJWK(members, algorithm), algorithm, headers)

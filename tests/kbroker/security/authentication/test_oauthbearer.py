@@ -14,13 +14,13 @@ from pathlib import Path
 import jwt
 import pytest
 import trio
-from cryptography.hazmat.primitives.asymmetric import ed448, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, ed448, rsa
 
 from kbroker.broker.node.errors import StartupError
 from kbroker.client.errors import AuthenticationFailed
 from kbroker.security.authentication.sasl.unsecured_tokens import unsecured_token
 
-from .secured_broker import CA, claims, jaas, jwks, login, running, signed
+from .secured_broker import CA, claims, jaas, jwks, login, running, signed, signed_with, signing_key
 
 
 def validating(url):
@@ -69,7 +69,7 @@ async def test_only_a_valid_signed_token_is_accepted(tmp_path):
             unsecured_token(claims(now_s)),
             signed(claims(now_s), key="second"),
             signed(claims(now_s)).rpartition(".")[0] + ".",
-            jwt.encode(claims(now_s), "k" * 32, "HS256", {"kid": "first"}),
+            signed_with(claims(now_s), "k" * 32, "HS256", {"kid": "first"}),
             *(signed(claims(now_s, **each)) for each in wrong_claims),
         ):
             assert not await is_accepted(rig, tmp_path, token)
@@ -190,7 +190,7 @@ async def test_only_a_strong_key_for_signatures_verifies_a_token(tmp_path, bits,
     public = jwt.algorithms.RSAAlgorithm.to_jwk(rsa_key(bits).public_key(), as_dict=True)
     async with with_jwks_file(tmp_path) as (rig, publish, content):
         publish(public | changes)
-        token = jwt.encode(content, rsa_key(bits), "RS256")
+        token = signed_with(content, rsa_key(bits), "RS256")
         assert await is_accepted(rig, tmp_path, token) == is_valid
 
 
@@ -318,3 +318,14 @@ async def test_jwks_is_fetched_over_https_only_from_a_verified_host(
             async with running("SASL_PLAINTEXT", settings) as rig:
                 assert await is_accepted(rig, tmp_path, signed(claims(rig.clock.wall_ms() // 1000)))
     assert len(provider.requests) == (0 if problem else 1)
+
+
+@pytest.mark.parametrize("algorithm", ["RS256", "RS512", "PS256", "ES384", "ES512"])
+async def test_a_key_without_an_algorithm_verifies_each_one_that_fits_it(tmp_path, algorithm):
+    curve = {"ES384": ec.SECP384R1(), "ES512": ec.SECP521R1()}.get(algorithm)
+    key = ec.generate_private_key(curve) if curve else rsa_key(2048)
+    public = jwt.get_algorithm_by_name(algorithm).to_jwk(key.public_key(), as_dict=True)
+    async with with_jwks_file(tmp_path) as (rig, publish, content):
+        publish(public)
+        assert await is_accepted(rig, tmp_path, signed_with(content, key, algorithm))
+        assert not await is_accepted(rig, tmp_path, signed_with(content, signing_key("x"), "ES256"))
