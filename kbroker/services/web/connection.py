@@ -26,6 +26,7 @@ from hypercorn.trio.worker_context import TrioSingleTask, WorkerContext
 
 from kbroker.broker.node.broker import leaves
 from kbroker.common.containment import contain, contained
+from kbroker.turns.driver import Turns
 
 from .guards import PENDING_MAX
 from .send_order import RoundRobin
@@ -44,6 +45,8 @@ STREAMS_GUARANTEED: Final = 100  # a connection can have these even if the quota
 _REQUEST_BYTES: Final = 14 << 10  # measured: the objects of h2, Hypercorn and a task
 _HEADER_BYTES: Final = 150  # the objects of one header
 _HTTP2_READ_BYTES_MAX: Final = 2048
+# With HPACK, one byte can stand for a header of 4 kB, of which h2 checks every character.
+_HTTP2_STEP_BYTES: Final = 256
 
 log = logging.getLogger("kbroker.web")
 
@@ -161,10 +164,10 @@ class _Connection(TCPServer):
 
     async def _read_data(self) -> None:
         with self._reading:
-            size = _HTTP2_READ_BYTES_MAX  # the protocol is not known yet
+            size = _HTTP2_STEP_BYTES  # the protocol is not known yet
             with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
                 while chunk := await self.stream.receive_some(size):
-                    await self.protocol.handle(RawData(bytes(chunk)))
+                    await self._parse(bytes(chunk))
                     size = self._read_size()
                 await self.protocol.handle(RawData(b""))
             await self.protocol.handle(Closed())
@@ -172,6 +175,15 @@ class _Connection(TCPServer):
         # These would wait forever for flow control, and keep their turns in `guards.py`.
         for each in self._http2_sends:
             each.cancel()
+
+    async def _parse(self, chunk: bytes) -> None:
+        """Give received bytes to Hypercorn, in turns if they are HTTP/2."""
+        if not isinstance(self.protocol.protocol, H2Protocol):
+            return await self.protocol.handle(RawData(chunk))
+        turns = Turns(ordinary=0)
+        for start in range(0, len(chunk), _HTTP2_STEP_BYTES):
+            await turns.step()
+            await self.protocol.handle(RawData(chunk[start : start + _HTTP2_STEP_BYTES]))
 
     def _read_size(self) -> int:
         """Return how many bytes can be parsed without holding up the event loop.

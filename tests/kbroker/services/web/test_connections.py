@@ -149,6 +149,13 @@ async def test_open_requests_beyond_the_memory_limit_close_only_their_connection
                     return True
         return False
 
+    def counting(state, received):
+        events = receive_data(state, received)
+        parsed_at_once.append(list(map(type, events)).count(h2.events.RequestReceived))
+        return events
+
+    receive_data, parsed_at_once = h2.connection.H2Connection.receive_data, []
+    monkeypatch.setattr(h2.connection.H2Connection, "receive_data", counting)
     monkeypatch.setattr(connection_quota, "REQUEST_MEMORY_BYTES_MAX", 3 << 20)
     async with AsyncExitStack() as stack:
         served = []
@@ -158,6 +165,7 @@ async def test_open_requests_beyond_the_memory_limit_close_only_their_connection
             await trio.testing.wait_all_tasks_blocked()
 
     assert served == [False, True, False, True]
+    assert 0 < max(parsed_at_once) <= 20  # each padded one takes over a millisecond
     assert caplog.text.count("take too much memory") == len(caplog.messages) == 2
 
 
