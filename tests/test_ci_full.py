@@ -139,7 +139,7 @@ def test_a_test_that_takes_a_seed_or_examples_without_a_mark_fails(tmp_path):
 
 
 @on_linux
-def test_of_a_file_that_ci_run_covers_a_part_runs_only_the_random_and_long_tests(tmp_path):
+def test_a_part_runs_only_the_random_and_long_tests_of_a_file_that_ci_run_covers(tmp_path):
     shown = run_in_small_checkout(tmp_path, "-p", "tests.repeats")
 
     assert re.findall(r"^PASSED \S+::test_(\w+)", shown, re.M) == ["marked", "long", "given"]

@@ -1,4 +1,4 @@
-"""Handles Python's own variables, so that those meant for the user's do not break kbroker's."""
+"""Handles Python's own environment variables, such as those for tracing and for the JIT."""
 
 from __future__ import annotations
 
