@@ -243,6 +243,16 @@ def test_only_the_cells_at_both_ends_are_repeated_and_each_only_once(count, expe
     assert calls == [(cell, 5) for cell in expected]
 
 
+def test_kafka_python_gets_no_lz4_cell_without_the_package_lz4():
+    code = (
+        "import sys; sys.modules['lz4'] = None\n"
+        "from tests.bench.producers.clients import CLIENTS\n"
+        "print(*next(each.codecs for each in CLIENTS if each.name == 'kafka-python'))"
+    )
+    codecs = subprocess.check_output([sys.executable, "-c", code], cwd=REPOSITORY, text=True)
+    assert codecs.split() == ["none", "gzip", "snappy", "zstd"]
+
+
 @pytest.mark.slow
 def test_the_producers_part_names_its_worst_cell_and_what_it_did_not_run(tmp_path, monkeypatch):
     (client,) = (each for each in cells.CLIENTS if each.name == "aiokafka")

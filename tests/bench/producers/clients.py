@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import sys
 from functools import partial
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
 PROGRAMS = Path(__file__).parent / "programs"
 # Without crc32c, kafka-python would spend minutes on its checksums.
 _OLD_PYTHON_CLIENTS = ("3.11", "aiokafka==0.8.1", *KAFKA_PYTHON_2_0, "crc32c")
+# kafka-python needs the package lz4, which kbroker does not install on Python 3.15.
+_KAFKA_PYTHON_CODECS = tuple(each for each in CODECS if each != "lz4" or find_spec("lz4"))
 
 
 class Client(NamedTuple):
@@ -71,7 +74,7 @@ CLIENTS = (
     Client("Java client 3.9", partial(_java, "3.9.1")),
     Client("Java client 2.8", partial(_java, "2.8.2")),
     Client("confluent-kafka", partial(_python, "confluent-kafka")),
-    Client("kafka-python", partial(_python, "kafka-python")),
+    Client("kafka-python", partial(_python, "kafka-python"), _KAFKA_PYTHON_CODECS),
     Client("aiokafka", partial(_python, "aiokafka")),
     Client(
         "confluent-kafka 1.9.2",
