@@ -228,7 +228,7 @@ def test_cells_that_are_extreme_only_in_their_first_run_are_not_the_best_or_the_
         "| the median cell | 1 | 0.70 x |",
         "| the worst cell | 3 | 1.10 x (0.20 to 1.30) |",
     ]
-    assert measured.notes == ["The worst of 5 cells is costly."]
+    assert measured.notes == ["There are 5 cells, and the worst of the repeated ones is costly."]
 
 
 @pytest.mark.parametrize(("count", "expected"), [(152, [0, 1, 2, 149, 150, 151]), (2, [0, 1])])
@@ -263,7 +263,8 @@ def test_the_producers_part_names_its_worst_cell_and_what_it_did_not_run(tmp_pat
     runs = [len(measured.samples[OURS][row.name]) for row in PARTS["producers"].rows]
     assert runs == [QUICK.codec_repeats, 1, QUICK.codec_repeats]
     worst, not_run = measured.notes[:2]
-    assert worst.startswith("The worst of 2 cells is aiokafka, codec lz4, ")
+    assert worst.startswith("There are 2 cells, and the worst of the repeated ones is aiokafka, ")
+    assert ", codec lz4, " in worst
     assert "aiokafka with none, gzip, snappy, zstd (not built in); ancient (needs" in not_run
 
 

@@ -98,7 +98,7 @@ def summarize(
     best, worst = (pick(repeated, key=lambda cell: median(repeated[cell])) for pick in (min, max))
     for low, high in zip(repeated[best], repeated[worst], strict=True):
         yield OURS, Findings({"producers.best": low, "producers.worst": high})
-    note = f"The worst of {len(ratios)} cells is {worst}."
+    note = f"There are {len(ratios)} cells, and the worst of the repeated ones is {worst}."
     yield OURS, Findings({"producers.median": median(ratios.values())}, notes=[note])
 
 
