@@ -69,7 +69,9 @@ def replication(columns: list[Column], folder: Path, sizes: Sizes) -> Results:
                     yield name, runs[0].findings(f"{row}.first")
                 yield name, Findings({f"{row}.warm-up": len(runs) * sizes.replicated_bytes / 1e9})
             for name in _turns(names, HEADLINE_ROUNDS):
-                yield name, producers[name](topic, records, RECORD_BYTES).findings(f"{row}.warm")
+                work = producers[name](topic, records, RECORD_BYTES)
+                print(f"{name}: {row}.warm: {work.mb_per_s:.1f} MB/s", flush=True)
+                yield name, work.findings(f"{row}.warm")
             for name in _turns(names, SINGLE_RUNS if partitions == 1 else 0):
                 yield name, _single_records(clusters[name], topic, sizes)
 
