@@ -19,7 +19,10 @@ STEPS_WITHOUT_PYTEST = {"readme-start", "readme-test", "setup", "lint"}
 DISK = "KBROKER_TEST_DISK"
 PRINT_CALL = f"printf call; printf ' %q' ${{{DISK}:+--disk=${DISK}}} \"$@\"; echo"
 # With another value of one of these, a test is another test. `--disk` stands for the variable.
-VARIANT_OPTIONS = ("--kafka", "--broker", "--kills", "--rounds", "--disk")
+VARIANT_OPTIONS = (
+    *("--kafka", "--kafka-allow", "--kafka-chaos", "--broker", "--bootstrap"),
+    *("--kills", "--rounds", "--disk"),
+)
 
 
 def parse_call(words):

@@ -43,8 +43,8 @@ def full(tmp_path):
         (tmp_path / ".venv/bin" / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / ".venv/bin" / name).chmod(0o755)
     command, env = ["bash", tmp_path / ".ci/full"], {"PATH": os.environ["PATH"], "SEED": "77"}
-    return lambda *words: subprocess.run(
-        [*command, *words], env=env, capture_output=True, text=True
+    return lambda *words, **variables: subprocess.run(
+        [*command, *words], env=env | variables, capture_output=True, text=True
     )
 
 
@@ -71,6 +71,30 @@ def test_a_part_leaves_out_repeats_and_passes_its_seed_to_every_source_of_new_in
     assert {*re.findall(r"^(\w+)=77$", shown, re.M)} == variables
     # Without `read_seed`, nothing would check the test's marks.
     assert re.findall(r'(?:environ\.get\(|environ\[|getenv\()"(\w+_SEED)"', sources) == []
+
+
+@on_linux
+@pytest.mark.parametrize(
+    ("variable", "value", "changes_tests"),
+    [
+        ("KBROKER_VERSIONS", "newest", True),
+        ("KBROKER_CRASH_SEEDS", "1000", True),
+        ("PYTHON_JIT", "1", True),
+        ("PYTEST_ADDOPTS", "--kafka-check", True),
+        ("KBROKER_VERSIONS", "pinned", False),
+        ("KBROKER_COMPILE", "always", False),
+        ("KBROKER_STORM_S", "9", False),
+        ("KBROKER_RAFT_SEED", "9", False),
+    ],
+)
+def test_a_part_runs_all_its_tests_if_a_variable_may_change_them(
+    full, variable, value, changes_tests
+):
+    shown = full("network", **{variable: value}).stdout
+
+    assert "-m full or not full " in shown
+    assert ("-p tests.repeats" not in shown) is changes_tests
+    assert (f"== With {variable}, " in shown) is changes_tests
 
 
 @on_linux

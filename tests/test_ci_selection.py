@@ -61,6 +61,8 @@ def test_a_test_with_any_mark_in_any_file_runs_in_its_script_and_in_at_most_one_
         ("tests/a/test_a.py::test_a", "--kafka 3.9", "", True),
         ("tests/a/test_a.py::test_a", "--kafka-check", "", True),
         ("tests/a/test_a.py::test_a", "--kills=9", "", True),
+        ("tests/a/test_a.py::test_a", "--kafka-chaos 0", "", True),
+        ("tests/a/test_a.py::test_a", "--bootstrap localhost:9092", "", True),
         ("tests/a/mutants.py::test_a", "", "", True),
         ("tests/ignored/test_a.py::test_a", "", "", True),
         ("tests/interop/a/test_a.py::test_a", "", "", True),
