@@ -12,8 +12,11 @@ from .kit.seeds import sources_used
 # The same examples each time, so that a failure is due to the change. For others:
 # `pytest --hypothesis-profile new`.
 settings.register_profile("kbroker", deadline=None, derandomize=True)
-settings.register_profile("new", deadline=None)
+# Hypothesis's default is True on a CI service, which it also detects by GITHUB_ACTIONS.
+settings.register_profile("new", deadline=None, derandomize=False)
 settings.load_profile("kbroker")
+
+sources_by_fixture = {}  # of the fixture that was last set up with each name
 
 
 def is_random(item):
@@ -47,7 +50,21 @@ def pytest_collection_finish():
 
 
 @pytest.hookimpl(wrapper=True)
+def pytest_fixture_setup(fixturedef):
+    """Remember a fixture's sources, since only the first test that shares it sets it up."""
+    earlier = set(sources_used)
+    sources_used.clear()
+    try:
+        return (yield)
+    finally:
+        sources_by_fixture[fixturedef.argname] = set(sources_used)
+        sources_used.update(earlier)
+
+
+@pytest.hookimpl(wrapper=True)
 def pytest_runtest_teardown(item):
+    for name in getattr(item, "fixturenames", ()):
+        sources_used.update(sources_by_fixture.get(name, ()))
     try:
         yield
     finally:

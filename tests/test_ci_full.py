@@ -128,14 +128,19 @@ from tests.kit import seeds
 
 def draw(): seeds.read_seed('SOME', 0)
 def explore(): given(strategies.booleans())(lambda flag: None)()
+@pytest.fixture(scope='module')
+def shared(): draw()
 
 def test_unmarked_seed(): draw()
 def test_unmarked_examples(): explore()
 def test_fixed(): pass
 @pytest.mark.random
-def test_marked(): draw(), explore()
+def test_marked(shared): draw(), explore()
+def test_unmarked_sharer(shared): pass
+def test_fixed_beside_the_fixture(): pass
 @pytest.mark.full
-def test_long(): draw()
+class TestLong:
+    def test_long(self): draw()
 @given(strategies.booleans())
 def test_given(flag): pass
 """
@@ -158,6 +163,7 @@ def test_a_test_that_takes_a_seed_or_examples_without_a_mark_fails(tmp_path):
     assert re.findall(r"^ERROR \S+::test_(\w+)", shown, re.M) == [
         "unmarked_seed",
         "unmarked_examples",
+        "unmarked_sharer",
     ]
     assert "the test uses SOME, so it needs the mark `random`" in shown
 
@@ -167,6 +173,16 @@ def test_a_part_runs_only_the_random_and_long_tests_of_a_file_that_ci_run_covers
     shown = run_in_small_checkout(tmp_path, "-p", "tests.repeats")
 
     assert re.findall(r"^PASSED \S+::test_(\w+)", shown, re.M) == ["marked", "long", "given"]
+
+
+def test_only_the_profile_new_takes_new_examples_even_where_hypothesis_detects_a_ci_service():
+    script = (
+        "import hypothesis, tests.randomness\n"
+        "print(*(hypothesis.settings.get_profile(x).derandomize for x in ('kbroker', 'new')))"
+    )
+    env = os.environ | {"GITHUB_ACTIONS": "true"}
+    shown = subprocess.check_output([sys.executable, "-c", script], cwd=ROOT, env=env, text=True)
+    assert shown.split() == ["True", "False"]
 
 
 @on_linux
