@@ -93,13 +93,16 @@ class SignedValidator:
     def _verify(self, token: str) -> dict[str, Any]:
         header = decode_part(token.partition(".")[0])
         algorithm, key_id = header.get("alg"), header.get("kid")
-        for key, algorithms in self._keys:
-            if algorithm not in algorithms or key_id not in (None, key.get("kid")):
+        for members, algorithms in self._keys:
+            if algorithm not in algorithms or key_id not in (None, members.get("kid")):
                 continue
             try:
+                key = jwt.PyJWK(members, algorithm)  # which is bound to one algorithm
+                # This checks that the curve fits it. PyJWT 2.12 does so only for a raw key.
+                key.Algorithm.prepare_key(key.key)
                 return jwt.decode(
                     token,
-                    jwt.PyJWK(key, algorithm),  # which is bound to one algorithm
+                    key,
                     algorithms=list(algorithms),
                     issuer=self._issuer or None,
                     audience=self._audience or None,

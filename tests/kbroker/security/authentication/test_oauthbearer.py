@@ -14,7 +14,9 @@ from pathlib import Path
 import jwt
 import pytest
 import trio
+from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed448, rsa
+from jwt.utils import base64url_encode
 
 from kbroker.broker.node.errors import StartupError
 from kbroker.client.errors import AuthenticationFailed
@@ -326,6 +328,28 @@ async def test_a_key_without_an_algorithm_verifies_each_one_that_fits_it(tmp_pat
     key = ec.generate_private_key(curve) if curve else rsa_key(2048)
     public = jwt.get_algorithm_by_name(algorithm).to_jwk(key.public_key(), as_dict=True)
     async with with_jwks_file(tmp_path) as (rig, publish, content):
-        publish(public)
+        publish(public | {"kid": "first"})  # a token need not name it
         assert await is_accepted(rig, tmp_path, signed_with(content, key, algorithm))
         assert not await is_accepted(rig, tmp_path, signed_with(content, signing_key("x"), "ES256"))
+
+
+@pytest.mark.skipif(jwt.__version__.startswith("2.10."), reason="this PyJWT ignores the curve")
+@pytest.mark.parametrize(
+    ("curve", "digest", "is_valid"),
+    [
+        (ec.SECP256R1, hashes.SHA256, True),
+        (ec.SECP256R1, hashes.SHA512, False),
+        (ec.SECP384R1, hashes.SHA256, False),
+        (ec.SECP256K1, hashes.SHA256, False),
+    ],
+)
+async def test_an_elliptic_key_verifies_only_the_algorithm_of_its_curve(
+    tmp_path, curve, digest, is_valid
+):
+    key, signer = ec.generate_private_key(curve()), jwt.algorithms.ECAlgorithm(digest)
+    async with with_jwks_file(tmp_path) as (rig, publish, content):
+        publish(signer.to_jwk(key.public_key(), as_dict=True))
+        parts = ({"alg": f"ES{8 * digest.digest_size}"}, content)
+        message = b".".join(base64url_encode(json.dumps(each).encode()) for each in parts)
+        token = message + b"." + base64url_encode(signer.sign(message, key))
+        assert await is_accepted(rig, tmp_path, token.decode()) == is_valid
