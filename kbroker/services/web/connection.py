@@ -10,7 +10,6 @@ from __future__ import annotations
 import logging
 import math
 import sys
-from contextlib import suppress
 from functools import cache
 from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, Final, cast
@@ -21,7 +20,7 @@ from hypercorn.app_wrappers import ASGIWrapper
 from hypercorn.config import Config
 from hypercorn.events import Closed, Event, RawData
 from hypercorn.protocol.h2 import H2Protocol
-from hypercorn.trio.tcp_server import MAX_RECV, TCPServer
+from hypercorn.trio.tcp_server import TCPServer
 from hypercorn.trio.worker_context import TrioSingleTask, WorkerContext
 
 from kbroker.broker.node.broker import leaves
@@ -32,6 +31,8 @@ from .guards import PENDING_MAX
 from .send_order import RoundRobin
 
 if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
     from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
     from .connection_quota import ConnectionQuota
@@ -44,9 +45,12 @@ STREAMS_MAX: Final = 2 * PENDING_MAX
 STREAMS_GUARANTEED: Final = 100  # a connection can have these even if the quota has no memory left
 _REQUEST_BYTES: Final = 14 << 10  # measured: the objects of h2, Hypercorn and a task
 _HEADER_BYTES: Final = 150  # the objects of one header
-_HTTP2_READ_BYTES_MAX: Final = 2048
-# With HPACK, one byte can stand for a header of 4 kB, of which h2 checks every character.
-_HTTP2_STEP_BYTES: Final = 256
+# A request can be as short as 13 bytes, and for each one h2 counts all open streams. With HPACK,
+# one byte can stand for a header of 4 kB, of which h2 checks every character.
+_HTTP2_STEP_BYTES: Final = 128
+_HTTP2_PREFACE_BYTES: Final = 24  # RFC 9113, 3.4
+_FRAME_HEADER_BYTES: Final = 9  # RFC 9113, 4.1
+_FRAME_LENGTH_BYTES: Final = 3  # at the start of that header
 
 log = logging.getLogger("kbroker.web")
 
@@ -99,6 +103,32 @@ class _NoIdleTimer(TrioSingleTask):
         """Start no task. The deadline of `_Connection` closes an idle connection."""
 
 
+class _Http2Input:
+    """Gives the input of an HTTP/2 connection to Hypercorn in turns.
+
+    h2 parses only whole frames, so smaller steps within a frame would only cost time.
+    """
+
+    def __init__(self, handle: Callable[[Event], Awaitable[None]]) -> None:
+        self._handle = handle
+        self._missing_bytes = _HTTP2_PREFACE_BYTES  # of the preface, and then of the last frame
+        self._held = b""  # the start of a frame whose length is not known yet
+
+    async def handle(self, event: Event) -> None:
+        if not isinstance(event, RawData):
+            return await self._handle(event)
+        turns, chunk = Turns(ordinary=0), self._held + event.data
+        start, end = 0, self._missing_bytes
+        while len(length := chunk[end : end + _FRAME_LENGTH_BYTES]) == _FRAME_LENGTH_BYTES:
+            if end - start >= _HTTP2_STEP_BYTES:
+                await self._handle(RawData(chunk[start:end]))
+                await turns.step()
+                start = end
+            end += _FRAME_HEADER_BYTES + int.from_bytes(length)
+        self._held, self._missing_bytes = chunk[end:], max(end - len(chunk), 0)
+        await self._handle(RawData(chunk[start:end]))
+
+
 class _Connection(TCPServer):
     """A connection that can always be cancelled, and that tells the quota when it is idle.
 
@@ -125,7 +155,7 @@ class _Connection(TCPServer):
 
     async def protocol_send(self, event: Event) -> None:
         if isinstance(event, RawData) and event.data:
-            self._replace_priority_tree()
+            self._adapt_http2()
             await self._write(event.data)
         elif isinstance(event, Closed):
             await self._close_streams()
@@ -141,12 +171,16 @@ class _Connection(TCPServer):
             self._is_closing_http2 = False
         self._reading.cancel()  # it may be paused before a pipelined request
 
-    def _replace_priority_tree(self) -> None:
-        """Set the order of HTTP/2's responses. Its first frame is sent before it has a stream."""
+    def _adapt_http2(self) -> None:
+        """Set the order of HTTP/2's responses, and make it parse in turns.
+
+        Its first frame is sent before it gets any input, even that left over from HTTP/1.
+        """
         protocol = self.protocol.protocol
         if isinstance(protocol, H2Protocol) and not isinstance(protocol.priority, RoundRobin):
             # Hypercorn keeps a stream for a while after its client has reset it.
             protocol.priority = cast("Any", RoundRobin(2 * STREAMS_MAX))
+            protocol.handle = _Http2Input(protocol.handle).handle  # type: ignore[method-assign]
 
     async def _write(self, chunk: bytes) -> None:
         """Write without Hypercorn's shield, with which a client could prevent a stop."""
@@ -164,36 +198,11 @@ class _Connection(TCPServer):
 
     async def _read_data(self) -> None:
         with self._reading:
-            size = _HTTP2_STEP_BYTES  # the protocol is not known yet
-            with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
-                while chunk := await self.stream.receive_some(size):
-                    await self._parse(bytes(chunk))
-                    size = self._read_size()
-                await self.protocol.handle(RawData(b""))
-            await self.protocol.handle(Closed())
+            await super()._read_data()
         self._has_input_ended = True
         # These would wait forever for flow control, and keep their turns in `guards.py`.
         for each in self._http2_sends:
             each.cancel()
-
-    async def _parse(self, chunk: bytes) -> None:
-        """Give received bytes to Hypercorn, in turns if they are HTTP/2."""
-        if not isinstance(self.protocol.protocol, H2Protocol):
-            return await self.protocol.handle(RawData(chunk))
-        turns = Turns(ordinary=0)
-        for start in range(0, len(chunk), _HTTP2_STEP_BYTES):
-            await turns.step()
-            await self.protocol.handle(RawData(chunk[start : start + _HTTP2_STEP_BYTES]))
-
-    def _read_size(self) -> int:
-        """Return how many bytes can be parsed without holding up the event loop.
-
-        An HTTP/2 request can be as short as 13 bytes, and for each one h2 counts all open streams.
-        """
-        protocol = self.protocol.protocol
-        if not isinstance(protocol, H2Protocol):
-            return MAX_RECV
-        return _HTTP2_READ_BYTES_MAX // (1 + min(len(protocol.streams), STREAMS_MAX) // 1000)
 
     def _become_idle(self) -> None:
         self._lifetime.deadline = trio.current_time() + KEEP_ALIVE_S

@@ -3,6 +3,7 @@
 import random
 import socket
 from contextlib import AsyncExitStack, closing, suppress
+from itertools import pairwise
 from urllib.parse import urlsplit
 
 import h2.connection
@@ -149,13 +150,6 @@ async def test_open_requests_beyond_the_memory_limit_close_only_their_connection
                     return True
         return False
 
-    def counting(state, received):
-        events = receive_data(state, received)
-        parsed_at_once.append(list(map(type, events)).count(h2.events.RequestReceived))
-        return events
-
-    receive_data, parsed_at_once = h2.connection.H2Connection.receive_data, []
-    monkeypatch.setattr(h2.connection.H2Connection, "receive_data", counting)
     monkeypatch.setattr(connection_quota, "REQUEST_MEMORY_BYTES_MAX", 3 << 20)
     async with AsyncExitStack() as stack:
         served = []
@@ -165,8 +159,71 @@ async def test_open_requests_beyond_the_memory_limit_close_only_their_connection
             await trio.testing.wait_all_tasks_blocked()
 
     assert served == [False, True, False, True]
-    assert 0 < max(parsed_at_once) <= 20  # each padded one takes over a millisecond
     assert caplog.text.count("take too much memory") == len(caplog.messages) == 2
+
+
+@pytest.fixture
+def parsed(monkeypatch):
+    """List the events of each call of the server's HTTP/2 parser."""
+
+    def recording(state, received):
+        events = receive_data(state, received)
+        if not state.config.client_side:
+            calls.append(events)
+        return events
+
+    receive_data, calls = h2.connection.H2Connection.receive_data, []
+    monkeypatch.setattr(h2.connection.H2Connection, "receive_data", recording)
+    return calls
+
+
+def count_of(kind, calls):
+    return sum(isinstance(event, kind) for events in calls for event in events)
+
+
+HTTP2_PUT = {":method": "PUT", ":scheme": "http", ":authority": "localhost", ":path": "/"}
+UPGRADE = b"GET /%s HTTP/1.1\r\nHost: localhost\r\nUpgrade: h2c\r\n\r\n" % (b"long" * 100)
+
+
+@pytest.mark.parametrize(
+    ("upgrade", "first_bytes"),
+    [(b"", 0), (b"", 3), (b"", 25), (UPGRADE, 0)],
+    ids=["at once", "split preface", "split frame header", "upgrade"],
+)
+async def test_http2_requests_are_parsed_a_few_at_a_time_however_the_connection_begins(
+    nursery, parsed, monkeypatch, upgrade, first_bytes
+):
+    monkeypatch.setattr("kbroker.turns.driver.TURN_S", 0)
+    state = h2.connection.H2Connection()
+    state.initiate_upgrade_connection() if upgrade else state.initiate_connection()
+    for _ in range(100):
+        state.send_headers(state.get_next_available_stream_id(), HTTP2_PUT.items())
+    sent = upgrade + state.data_to_send()
+
+    async with await send_request(nursery, Guarded(Response(), None), sent[:first_bytes]) as client:
+        await trio.testing.wait_all_tasks_blocked(0.01)
+        await client.send_all(sent[first_bytes:])
+        counts = [0]
+        with trio.fail_after(TIMEOUT_S):
+            while counts[-1] < 100:
+                await trio.lowlevel.checkpoint()
+                counts.append(count_of(h2.events.RequestReceived, parsed))
+
+    # With indexed headers, a request can take over a millisecond. A step has up to 10 requests,
+    # and Trio may run the connection twice between two turns of this task.
+    assert max(after - before for before, after in pairwise(counts)) <= 20
+
+
+async def test_a_frame_of_an_http2_body_is_not_split_into_steps(nursery, parsed):
+    state = h2.connection.H2Connection()
+    state.initiate_connection()
+    state.send_headers(1, HTTP2_PUT.items())
+    state.send_data(1, bytes(16_000), end_stream=True)
+
+    async with await send_request(nursery, Guarded(Response(), None), state.data_to_send()):
+        await until_async(lambda: count_of(h2.events.StreamEnded, parsed))
+
+    assert len(parsed) <= 4
 
 
 def test_the_send_order_counts_only_open_streams():
