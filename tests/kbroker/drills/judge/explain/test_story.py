@@ -69,6 +69,7 @@ def test_a_record_is_followed_through_a_retry_topic():
 
 def test_a_step_that_duplicates_is_counted_and_a_long_story_is_shortened():
     assert told("fetch reset reset reset")[1:] == ["its call to db was reset, 3 times"]
+    assert told("fetch join join")[1:] == ["group g rebalanced"]  # both may be of one rebalance
     long = told("fetch reset " * 50)
     assert (len(long), long[FIRST_LINES]) == (FIRST_LINES + 1 + LAST_LINES, "(85 more steps)")
 
