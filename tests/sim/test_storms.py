@@ -25,7 +25,7 @@ from .checks.audit import table, uncompared
 from .checks.model import Model, Violation
 from .clients.long_lived import Client
 from .faults.drawn import Fault, overloads_of
-from .faults.features import COMPACTED_TRANSACTIONS, FULL_DISK, RANDOM_TURNS
+from .faults.features import AUTHORIZER, COMPACTED_TRANSACTIONS, FULL_DISK, RANDOM_TURNS
 from .storm import AUDITED_SEEDS, SEEDS, failure, shrunk
 from .storms.aimed_storm import AimedStorm
 from .storms.consumer_storm import ConsumerStorm
@@ -205,6 +205,15 @@ KEPT = {
     ),
     "a reader did not expect the gap that damage had left in the follower that served it": (
         LongStorm(190864810, features=(COMPACTED_TRANSACTIONS,))
+    ),
+    "a start was expected to warn of a gap, though all later segments had been deleted": LongStorm(
+        2404525109,
+        (
+            Fault(5.472, "power loss in a roll with lost segment", 0.916, 2),
+            Fault(7.091, "stop when rejoining", 0.0, 1),
+            Fault(9.014, "stop with shortened segment", 0.0, 1),
+        ),
+        features=(AUTHORIZER,),
     ),
     "a follower discarded the last high watermark because the leader epoch had changed": ShareStorm(
         2150499717,

@@ -145,6 +145,8 @@ def destroy(
     history.ever_destroyed |= gone
     replica.lost_end -= gone
     replica.lost_end |= {each for each in gone if each.offset >= replica.files.end_offset}
+    # Without the segments behind it, a gap is a lost end, which no start can see after a crash.
+    replica.unreported = {x for x in replica.unreported if x.offset < replica.files.end_offset}
     # With flush.messages=1 a replica counts only for what it has synced.
     if cause is not Cause.POWER_LOSS or history.config.flush_messages > 1:
         replica.destroyed.update(dict.fromkeys(gone, cause))
