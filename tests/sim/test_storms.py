@@ -215,6 +215,17 @@ KEPT = {
         ),
         features=(AUTHORIZER,),
     ),
+    "the metadata logs were compared during an election that a slow link had caused": RecordStorm(
+        1150535537,
+        (
+            *(Fault(0.361, "kill", 0.0, 2), Fault(6.546, "slow", 0.0, 1)),
+            *(Fault(0.681, "kill", 0.0, 1), Fault(8.488, "kill", 0.0, 3)),
+            Fault(9.509, "slow", 0.247, 2),
+        ),
+        nodes=3,
+        features=(COMPACTED_TRANSACTIONS,),
+        clients=("readers of followers",),
+    ),
     "a follower discarded the last high watermark because the leader epoch had changed": ShareStorm(
         2150499717,
         (

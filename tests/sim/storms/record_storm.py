@@ -19,6 +19,7 @@ from kbroker.client.errors import ClientError
 from kbroker.common.releases.release import RELEASES
 from tests.sim.checks import audit
 from tests.sim.checks.model import Violation
+from tests.sim.checks.quorum import Quorum
 from tests.sim.checks.replicas import Replicas
 from tests.sim.clients import table
 from tests.sim.clients.common import (
@@ -226,7 +227,7 @@ class RecordStorm(Storm):
             model.count("an idle cluster is quiet")
         await look_at_topics(context)
         await check_settled(replicas)
-        _compare(cluster)
+        await _compare(cluster)
         model.count("the metadata logs agree", times=self.nodes > 1)
 
 
@@ -300,8 +301,19 @@ async def _calm(cluster: SimCluster) -> None:
     await cluster.ready()
 
 
-def _compare(cluster: SimCluster) -> None:
-    """Check that the metadata logs of all nodes agree. Call it when the cluster is idle."""
+async def _compare(cluster: SimCluster) -> None:
+    """Check that the metadata logs of all nodes agree. Call it after the last fault.
+
+    What a slow link still holds back can cause an election, after which the old leader discards
+    its uncommitted records. So those are compared only once all logs end in the same epoch.
+    """
+
+    def differing_epochs() -> str:
+        epochs = {node.raft.log.last_epoch if node.raft else None for node in cluster.nodes}
+        return f"the metadata logs end in the epochs {epochs}" if len(epochs) > 1 else ""
+
+    Quorum(cluster).look()
+    await until_none(differing_epochs)
     logs = []
     for node in cluster.nodes:
         file = node.disk.open(f"{DATA}/__cluster_metadata-0/{0:020}.log")
