@@ -1,7 +1,7 @@
 """The cost of small requests from several connections, with one in flight on each.
 
 The client is a Java program that sends prepared bytes (`java/Exchanges.java`). It reports its own
-CPU use. A round in which it saturates a core is refused, since that measures the client.
+CPU use. A figure is refused if it saturates a core in most rounds, since that measures the client.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from tests.bench.process_stats import cpu_s, jit_cpu_s, pin
 from tests.bench.workloads import CONNECTIONS, FEATURE_WORKLOADS, PARTITIONS, WORKLOADS, Workload
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
     from types import TracebackType
 
     from kbroker.compat.brokers import BrokerProcess
@@ -98,7 +99,7 @@ class Client:
         pin(self._process.pid, cores[-1])
 
     def round(self, seconds: float) -> Round:
-        """Run requests for this long. Raises ValueError if the client was the bottleneck."""
+        """Run requests for this long. Raises ValueError if the client fails."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         before_s, jit_before_s = cpu_s(self._broker.pid), jit_cpu_s(self._broker.pid)
@@ -109,8 +110,6 @@ class Client:
         if not line:
             raise ValueError("the client failed, and has said why on standard error")
         count, took_s, busy, p50_ms, p99_ms = (float(word) for word in line.split())
-        if busy > CLIENT_BUSY_MAX:
-            raise ValueError(f"the client was the limit: it used {busy:.2f} of a core")
         jit_share = (jit_cpu_s(self._broker.pid) - jit_before_s) / used_s
         return Round(count / took_s, count / used_s, busy, p50_ms, p99_ms, jit_share)
 
@@ -122,6 +121,13 @@ def _classes() -> str:
     atexit.register(shutil.rmtree, folder)
     subprocess.run(["javac", "-d", folder, str(PROGRAM)], check=True)
     return folder
+
+
+def _check_client(rounds: Iterable[Round]) -> None:
+    """Raise ValueError if the client was the bottleneck. A few rounds do not decide a median."""
+    busy = median(each.client_busy for each in rounds)
+    if busy > CLIENT_BUSY_MAX:
+        raise ValueError(f"the client was the limit: it used {busy:.2f} of a core")
 
 
 def _warm_jvm_rounds(client: Client, seconds: float) -> list[Round]:
@@ -155,6 +161,7 @@ def small_requests(broker: BrokerProcess, sizes: Sizes, groups: frozenset[str]) 
     for workload in workloads:
         with Client(broker, workload, f"bench-{workload.name}") as client:
             rounds = (_warm_jvm_rounds if is_jvm else _warm_rounds)(client, seconds)
+        _check_client(rounds)
         name = workload.name
         found.values[f"{name}.rate"] = median(each.exchanges_per_s for each in rounds)
         found.values[f"{name}.cpu"] = median(each.exchanges_per_cpu_s for each in rounds)
@@ -172,10 +179,14 @@ def cpu_ratios(
             for client in (first, second):
                 client.round(sizes.exchanges_ms / 1000)  # to warm up
                 client.pin()  # or two equal brokers differ by up to a fifth
-            ratios = []
+            turns: dict[Client, list[Round]] = {first: [], second: []}
             for number in range(sizes.pairs):
-                order = (first, second) if number % 2 else (second, first)
-                rates = {each: each.round(PAIRED_ROUND_S).exchanges_per_cpu_s for each in order}
-                ratios.append(rates[first] / rates[second])
-        found.values[f"{group}.{workload.name}"] = median(ratios)
+                for client in (first, second) if number % 2 else (second, first):
+                    turns[client].append(client.round(PAIRED_ROUND_S))
+        for rounds in turns.values():
+            _check_client(rounds)
+        found.values[f"{group}.{workload.name}"] = median(
+            without.exchanges_per_cpu_s / with_feature.exchanges_per_cpu_s
+            for without, with_feature in zip(turns[first], turns[second], strict=True)
+        )
     return found

@@ -5,13 +5,16 @@ import shutil
 import signal
 import subprocess
 import sys
+from contextlib import nullcontext
+from functools import partial
+from itertools import count
 
 import pytest
 
 from kbroker.compat.brokers import REPOSITORY, Kbroker
 from tests.bench import __main__ as command
-from tests.bench import clusters, columns, load, page, process_stats
-from tests.bench.exchanges import Client
+from tests.bench import clusters, columns, exchanges, load, page, process_stats
+from tests.bench.exchanges import Client, Round
 from tests.bench.findings import Findings, distribution, percentile
 from tests.bench.parts import CONTRIBUTORS_PAGE, GROUPS, PARTS, USERS_PAGE
 from tests.bench.producers import cells
@@ -183,6 +186,38 @@ def test_a_busy_machine_is_refused(monkeypatch):
     monkeypatch.setattr(process_stats.time, "sleep", lambda _: None)
     with pytest.raises(TimeoutError, match=r"1\.0 cores busy"):
         process_stats.wait_until_quiet()
+
+
+class ScriptedClient(nullcontext):
+    """A client that uses a whole core in the rounds that `saturated` chooses by their number."""
+
+    def __init__(self, saturated, *_):
+        super().__init__(self)
+        self._shares = (1.0 if saturated(number) else 0.3 for number in count())
+
+    def pin(self):
+        pass
+
+    def round(self, _seconds):
+        return Round(1, 1, next(self._shares), 1, 1, 0)
+
+
+@pytest.mark.parametrize(
+    "measure",
+    [
+        lambda broker: exchanges.small_requests(broker, Sizes(), {WORKLOADS[0].name}),
+        lambda broker: exchanges.cpu_ratios(broker, broker, Sizes(), "feature"),
+    ],
+    ids=["one broker", "pairs of turns"],
+)
+def test_a_figure_is_refused_only_if_the_client_was_the_limit_in_most_rounds(
+    measure, running_broker, monkeypatch
+):
+    monkeypatch.setattr(exchanges, "Client", partial(ScriptedClient, lambda n: n % 3 == 0))
+    assert set(measure(running_broker).values.values()) == {1}
+    monkeypatch.setattr(exchanges, "Client", partial(ScriptedClient, lambda n: n % 3 != 0))
+    with pytest.raises(ValueError, match="the client was the limit"):
+        measure(running_broker)
 
 
 def test_latency_percentiles_are_computed_from_the_sorted_samples() -> None:
