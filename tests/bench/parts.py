@@ -146,7 +146,8 @@ PARTS = {
         "up. The CPU of Apache Kafka's compiler is left out. The median is that of one run of "
         f"every cell. The {_FULL.codec_candidates} cells with the lowest ratios and the "
         f"{_FULL.codec_candidates} with the highest then run {_FULL.codec_repeats} more times, and "
-        "only these runs decide the best and the worst. They come last, when a JVM is warmer.",
+        "only these runs decide the best and the worst. They come last, when a JVM is warmer, so "
+        "even the best can be above the median.",
         (
             _row("producers.best", "CPU over Apache Kafka's: the best cell", "x"),
             _row("producers.median", "the median cell", "x"),
