@@ -227,7 +227,7 @@ class RecordStorm(Storm):
             model.count("an idle cluster is quiet")
         await look_at_topics(context)
         await check_settled(replicas)
-        await _compare(cluster)
+        await compare_metadata_logs(cluster)
         model.count("the metadata logs agree", times=self.nodes > 1)
 
 
@@ -301,19 +301,25 @@ async def _calm(cluster: SimCluster) -> None:
     await cluster.ready()
 
 
-async def _compare(cluster: SimCluster) -> None:
+async def compare_metadata_logs(cluster: SimCluster) -> None:
     """Check that the metadata logs of all nodes agree. Call it after the last fault.
 
     What a slow link still holds back can cause an election, after which the old leader discards
     its uncommitted records. So those are compared only once all logs end in the same epoch.
+    A record that any node has applied by now must reach all others unchanged.
     """
+    quorum = Quorum(cluster)
+    applied = max(node.image.offset for node in cluster.nodes if node.image)
 
-    def differing_epochs() -> str:
+    def unsettled() -> str:
+        quorum.look()
         epochs = {node.raft.log.last_epoch if node.raft else None for node in cluster.nodes}
-        return f"the metadata logs end in the epochs {epochs}" if len(epochs) > 1 else ""
+        if len(epochs) > 1:
+            return f"the metadata logs end in the epochs {epochs}"
+        behind = [x.name for x in cluster.nodes if x.image is None or x.image.offset < applied]
+        return f"{behind[0]} has not applied the metadata up to {applied}" if behind else ""
 
-    Quorum(cluster).look()
-    await until_none(differing_epochs)
+    await until_none(unsettled)
     logs = []
     for node in cluster.nodes:
         file = node.disk.open(f"{DATA}/__cluster_metadata-0/{0:020}.log")
