@@ -1,7 +1,8 @@
-"""How many replicas must fail before the simulation accepts the loss of a committed record."""
+"""When the simulation accepts the loss of a committed record, and when it expects a warning."""
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import replace
 from random import Random
 
@@ -14,8 +15,9 @@ from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, new_directory
 from tests.kbroker.broker.handlers.data_path import partition_state
 
 from .checks.history import History
-from .checks.losses import Cause, note_start
+from .checks.losses import Cause, check_warned, destroy, note_start
 from .checks.model import Model, Violation
+from .checks.stored import Record
 from .simulator.cluster import SimCluster
 from .simulator.disk import SimDisk
 from .simulator.world import World
@@ -52,6 +54,21 @@ def test_a_gap_in_one_replica_does_not_excuse_a_record_that_another_skips():
     *_, third = history.replicas.values()
     third.destroyed[record] = Cause.UNNOTICED
     assert (history.owed_by("node1"), history.owed_by("node3")) == ({record}, set())
+
+
+@pytest.mark.parametrize(("end_offset", "must_warn"), [(6, True), (5, False)])
+def test_a_gap_needs_a_warning_unless_damage_took_all_segments_behind_it(end_offset, must_warn):
+    history, record = lose_record(2, [TWO, COMMIT], failed=2), Record(5, 0, None, None, 0)
+    history.needed.add(record)
+    *_, third = history.replicas.values()
+    third.destroyed[record], third.unreported = Cause.ROLL, {record}
+
+    third.files.end_offset = end_offset
+    destroy(history, third, {Record(6, 0, None, None, 0)}, Cause.UNNOTICED, end_offset=7)
+    third.files.end_offset = 7  # it has copied a leader that lacks the record too
+
+    with pytest.raises(Violation, match="without a warning") if must_warn else nullcontext():
+        check_warned(history, third)
 
 
 def lose_record(min_isr: int, steps: list[dict[str, list[int]] | None], failed: int) -> History:
