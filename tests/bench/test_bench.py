@@ -1,5 +1,6 @@
 """The benchmarks themselves: their rows can be measured, and written to the page."""
 
+import os
 import re
 import shutil
 import signal
@@ -7,7 +8,8 @@ import subprocess
 import sys
 from contextlib import nullcontext
 from functools import partial
-from itertools import count
+from itertools import cycle
+from typing import NamedTuple
 
 import pytest
 
@@ -189,35 +191,37 @@ def test_a_busy_machine_is_refused(monkeypatch):
 
 
 class ScriptedClient(nullcontext):
-    """A client that uses a whole core in the rounds that `saturated` chooses by their number."""
+    """A client of a `ScriptedBroker`."""
 
-    def __init__(self, saturated, *_):
+    def __init__(self, broker, *_):
         super().__init__(self)
-        self._shares = (1.0 if saturated(number) else 0.3 for number in count())
+        self._rate, self._shares = broker.rate, cycle(broker.client_shares)
 
     def pin(self):
         pass
 
     def round(self, _seconds):
-        return Round(1, 1, next(self._shares), 1, 1, 0)
+        return Round(self._rate, self._rate, next(self._shares), 1, 1, 0)
 
 
-@pytest.mark.parametrize(
-    "measure",
-    [
-        lambda broker: exchanges.small_requests(broker, Sizes(), {WORKLOADS[0].name}),
-        lambda broker: exchanges.cpu_ratios(broker, broker, Sizes(), "feature"),
-    ],
-    ids=["one broker", "pairs of turns"],
-)
-def test_a_figure_is_refused_only_if_the_client_was_the_limit_in_most_rounds(
-    measure, running_broker, monkeypatch
-):
-    monkeypatch.setattr(exchanges, "Client", partial(ScriptedClient, lambda n: n % 3 == 0))
-    assert set(measure(running_broker).values.values()) == {1}
-    monkeypatch.setattr(exchanges, "Client", partial(ScriptedClient, lambda n: n % 3 != 0))
-    with pytest.raises(ValueError, match="the client was the limit"):
-        measure(running_broker)
+class ScriptedBroker(NamedTuple):
+    rate: float
+    client_shares: tuple[float, ...]  # of a core, in successive rounds
+    pid: int = os.getpid()
+
+
+def test_a_figure_is_refused_only_if_a_client_was_the_limit_in_most_rounds(monkeypatch):
+    monkeypatch.setattr(exchanges, "Client", ScriptedClient)
+    alone = partial(exchanges.small_requests, sizes=Sizes(), groups={WORKLOADS[0].name})
+    paired = partial(exchanges.cpu_ratios, sizes=Sizes(), group="feature")
+    fast, slow = (ScriptedBroker(rate, (1.0, 0.3, 0.3)) for rate in (6, 3))
+    limited = ScriptedBroker(6, (0.3, 1.0, 1.0))
+
+    assert set(alone(fast).values.values()) == {6}
+    assert set(paired(fast, slow).values.values()) == {2}
+    for measure, *brokers in [(alone, limited), (paired, limited, slow), (paired, fast, limited)]:
+        with pytest.raises(ValueError, match="the client was the limit"):
+            measure(*brokers)
 
 
 def test_latency_percentiles_are_computed_from_the_sorted_samples() -> None:
