@@ -203,6 +203,9 @@ KEPT = {
     "a check expected the election of a replica that a reassignment had deleted": LongStorm(
         2829723989, features=(FULL_DISK,)
     ),
+    "a check looked for new records in a replica that a reassignment had deleted": LongStorm(
+        691797542, features=(COMPACTED_TRANSACTIONS, FULL_DISK)
+    ),
     "a reader did not expect the gap that damage had left in the follower that served it": (
         LongStorm(190864810, features=(COMPACTED_TRANSACTIONS,))
     ),

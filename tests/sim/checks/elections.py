@@ -36,7 +36,9 @@ class State(NamedTuple):
 
     @property
     def eligible(self) -> frozenset[int]:
-        return self.isr | self.elr
+        # As in Apache Kafka, the ELR may keep a broker whose replica a reassignment has deleted.
+        # The controller elects only among the replicas.
+        return self.isr | (self.elr & self.replicas)
 
 
 class Elections:
@@ -64,9 +66,8 @@ class Elections:
         new = history.state = State(
             image.partition_epoch, image.leader_epoch, image.leader, *members
         )
-        # As in Apache Kafka, the ELR may keep a broker whose replica a reassignment has deleted.
-        candidates = self._eligible[new.leader_epoch] = new.eligible & new.replicas
-        self.copies = max(self.copies, len(candidates))
+        self._eligible[new.leader_epoch] = new.eligible
+        self.copies = max(self.copies, len(new.eligible))
         is_next = old is not None and new.partition_epoch == old.partition_epoch + 1
         for node_id, replica in history.replicas.items():
             replica.is_discarded |= node_id not in new.replicas
