@@ -146,8 +146,8 @@ PARTS = {
         "up. The CPU of Apache Kafka's compiler is left out. The median is that of one run of "
         f"every cell. The {_FULL.codec_candidates} cells with the lowest ratios and the "
         f"{_FULL.codec_candidates} with the highest then run {_FULL.codec_repeats} more times, and "
-        "only these runs decide the best and the worst. They come last, when a JVM is warmer, so "
-        "even the best can be above the median.",
+        "only these runs decide the best and the worst. They come last, when a JVM may be warmer, "
+        "and even the best can be above the median.",
         (
             _row("producers.best", "CPU over Apache Kafka's: the best cell", "x"),
             _row("producers.median", "the median cell", "x"),
@@ -238,7 +238,8 @@ PARTS = {
     ),
     "transactions": Part(
         "A small transaction has one record in each of two partitions. The large ones follow a GB "
-        "of the same to warm up. The compacted log has 1 KB records with 100,000 keys.",
+        "of the same to warm up. The compacted log has 1 KB records with 100,000 keys. kbroker's "
+        "time to compact it includes up to a second until its cleaner sees the changed settings.",
         (
             _row("transactions.first", "small transactions, the first 500", "/s", 0, ratio=2),
             _row("transactions.warm", "small transactions, after 3,000 more", "/s", 0, ratio=1),
