@@ -19,7 +19,7 @@ from kbroker.client.errors import ClientError
 from kbroker.common.releases.release import RELEASES
 from tests.sim.checks import audit
 from tests.sim.checks.model import Violation
-from tests.sim.checks.quorum import Quorum
+from tests.sim.checks.quorum import LOG, Quorum
 from tests.sim.checks.replicas import Replicas
 from tests.sim.clients import table
 from tests.sim.clients.common import (
@@ -47,7 +47,6 @@ from tests.sim.faults.drawn import (
     syncs,
 )
 from tests.sim.faults.features import AUTHORIZER, COMPACTED_TRANSACTIONS
-from tests.sim.simulator.cluster import DATA
 from tests.sim.storm import Storm
 
 if TYPE_CHECKING:
@@ -322,7 +321,7 @@ async def compare_metadata_logs(cluster: SimCluster) -> None:
     await until_none(unsettled)
     logs = []
     for node in cluster.nodes:
-        file = node.disk.open(f"{DATA}/__cluster_metadata-0/{0:020}.log")
+        file = node.disk.open(f"{LOG}/{0:020}.log")
         logs.append(file.read_at(0, file.size))
     logs.sort(key=len)
     if not all(longer.startswith(shorter) for shorter, longer in pairwise(logs)):
