@@ -23,15 +23,17 @@ TOPIC = b"only-on-the-others"
 ELECTION_S = 15
 
 
-def without_leader(story: Callable[[SimCluster, list[Node]], Awaitable[None]]) -> None:
-    """Cut off the quorum's leader, let the others create a topic, and run `story` with them."""
+def without_node(
+    story: Callable[[SimCluster, list[Node]], Awaitable[None]], *, is_leader: bool
+) -> None:
+    """Cut off one voter, let the others create a topic, and run `story` with them."""
 
     async def whole(cluster: SimCluster) -> None:
         await cluster.ready()
         leader = Quorum(cluster).leader
-        others = [each for each in cluster.nodes if each.raft is not leader]
-        (old,) = (each for each in cluster.nodes if each.raft is leader)
-        cluster.network.cut([old.id], [each.id for each in others])
+        alone = next(each for each in cluster.nodes if (each.raft is leader) == is_leader)
+        others = [each for each in cluster.nodes if each is not alone]
+        cluster.network.cut([alone.id], [each.id for each in others])
         await trio.sleep(ELECTION_S)
         async with cluster.client(others[0].id) as client:
             await create_topic(client, TOPIC.decode(), 1, 1, {})
@@ -47,12 +49,15 @@ def flip_bit(node: Node) -> None:
     content[content.index(TOPIC[1:]) - 1] ^= 1
 
 
-def test_a_log_that_never_reaches_the_latest_epoch_is_a_violation():
+@pytest.mark.parametrize(
+    ("is_leader", "message"), [(True, "end in the epochs"), (False, "has not applied")]
+)
+def test_a_log_that_never_catches_up_is_a_violation(is_leader, message):
     async def story(cluster, _others):
-        with pytest.raises(Violation, match="end in the epochs"):
+        with pytest.raises(Violation, match=message):
             await compare_metadata_logs(cluster)
 
-    without_leader(story)
+    without_node(story, is_leader=is_leader)
 
 
 def test_a_committed_record_that_is_replaced_during_the_wait_is_a_violation():
@@ -70,4 +75,4 @@ def test_a_committed_record_that_is_replaced_during_the_wait_is_a_violation():
                 nursery.start_soon(replace_and_heal)
                 await compare_metadata_logs(cluster)
 
-    without_leader(story)
+    without_node(story, is_leader=True)
