@@ -1,7 +1,7 @@
 """The cost of small requests from several connections, with one in flight on each.
 
 The client is a Java program that sends prepared bytes (`java/Exchanges.java`). It reports its own
-CPU use. A figure is refused if it saturates a core in most rounds, since that measures the client.
+CPU use. If it saturates a core in most rounds, the figure would measure the client, and is refused.
 """
 
 from __future__ import annotations
