@@ -181,9 +181,15 @@ class MetadataImage:
         return other
 
     def become(self, other: MetadataImage) -> None:
-        """Take over the contents of `other`, which must not be used afterwards."""
+        """Take over the contents of `other`, which must not be used afterwards.
+
+        This replaces every container, so nothing outside the image may keep one. New topics come
+        last in `topics_by_id`, as after a replay, although Kafka's snapshots have another order.
+        """
+        known = {key: old for key, old in self.topics_by_id.items() if key in other.topics_by_id}
         for name in self.__slots__:
             setattr(self, name, getattr(other, name))
+        self.topics_by_id = known | other.topics_by_id
 
     def __eq__(self, other: object) -> bool:
         """Compare metadata and offset. A count of zero equals a missing count."""

@@ -40,13 +40,14 @@ _KINDS: Mapping[int, str] = {kind: kind.name.lower().replace("_", " ") for kind 
 class DynamicConfigs:
     """Effective topic, group and broker configuration of one broker.
 
-    `values` is the image's `configs`: (resource type code, resource name) to keys and values, live.
+    `values` returns the image's `configs`, which map (resource type code, resource name) to keys
+    and values. It is called for each look-up, because a snapshot replaces that mapping.
     """
 
     def __init__(
         self,
         broker: BrokerConfig,
-        values: Mapping[tuple[int, str], Mapping[str, str]] = {},
+        values: Callable[[], Mapping[tuple[int, str], Mapping[str, str]]] = dict,
     ) -> None:
         self.broker = broker
         # Each gets the name and the new values of a broker resource, and may raise ConfigError.
@@ -59,12 +60,12 @@ class DynamicConfigs:
         self._broker_listeners: list[Callable[[frozenset[str]], None]] = []
         self._told: set[tuple[int, str]] = set()
         self._update_broker()
-        for resource_type, name in values:
+        for resource_type, name in values():
             self._tell_without_effect(resource_type, name)
 
     def overrides(self, resource_type: int, name: str) -> Mapping[str, str]:
         """Return a resource's dynamic values, which may be empty."""
-        return self._values.get((resource_type, name), _NOTHING)
+        return self._values().get((resource_type, name), _NOTHING)
 
     def valid(self, resource_name: str) -> dict[str, str]:
         """Return a broker resource's dynamic values, without those that brokers ignore."""
@@ -76,7 +77,7 @@ class DynamicConfigs:
 
     def topic(self, name: str) -> TopicConfig:
         """Return a topic's config, cached until it changes and shared if it has no overrides."""
-        overrides = self._values.get((ResourceType.TOPIC, name))
+        overrides = self._values().get((ResourceType.TOPIC, name))
         if not overrides:
             self._topics.pop(name, None)
             return self._topic_default

@@ -265,7 +265,7 @@ async def test_a_request_sees_a_min_isr_change_that_is_not_committed_yet(
     monkeypatch.setattr(parts, "SCHEMA", ConfigSchema(config))
 
     def follow(controller: Controller) -> None:
-        configs = DynamicConfigs(config, controller.image.configs)
+        configs = DynamicConfigs(config, lambda: controller.image.configs)
         controller.add_listener(lambda delta, *_: configs.apply(delta.configs_changed))
 
     def set_min_isr(value: str) -> IncrementalAlterConfigsRequest:

@@ -93,7 +93,7 @@ def assemble(
     """Create the parts of a broker. Raises ConfigError if the configuration is invalid."""
     controller = node.controller
     image = controller.image
-    configs = DynamicConfigs(config, image.configs)
+    configs = DynamicConfigs(config, lambda: image.configs)
     member = QuorumMember(node, of_controllers, configs, network)
     table = PartitionTable(image)
 

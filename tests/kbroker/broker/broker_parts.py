@@ -151,7 +151,7 @@ def new_services(
     image = image or MetadataImage()
     controller = controller or NobodyThere()
     clock = clock or WallClock()
-    configs = DynamicConfigs(config, image.configs)
+    configs = DynamicConfigs(config, lambda: image.configs)
     store = LogStore(directories, clock, cordoned=lambda: config.cordoned_log_dirs)
     assignments = Assignments(controller, NODE_ID, lambda: 1)
     table = PartitionTable(image)

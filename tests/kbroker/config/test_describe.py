@@ -42,7 +42,7 @@ def shown(entry: DescribedConfig) -> str:
 
 def described() -> dict[str, dict[str, str]]:
     broker = BrokerConfig(STATIC)
-    configs = DynamicConfigs(broker, VALUES)
+    configs = DynamicConfigs(broker, lambda: VALUES)
     return {
         what: {entry.name: shown(entry) for entry in entries}
         for what, entries in {
@@ -168,14 +168,16 @@ def test_describe_lists_every_public_key_and_internal_keys_only_if_set() -> None
     others = {"broker.id", "my.own.key", "leader.replication.throttled.rate"}
     assert entries["broker"].keys() == public | others
     assert set(entries["cluster"]) == {"log.retention.ms", "min.insync.replicas"}
-    topic = DynamicConfigs(BrokerConfig(), {(2, "t"): {"internal.segment.bytes": "9"}}).topic("t")
+    topic = DynamicConfigs(
+        BrokerConfig(), lambda: {(2, "t"): {"internal.segment.bytes": "9"}}
+    ).topic("t")
     assert "internal.segment.bytes" in {entry.name for entry in describe_topic(topic)}
 
 
 def test_internal_group_keys_are_described_only_if_the_group_or_the_broker_sets_them() -> None:
     broker = BrokerConfig({"group.share.assignor.offload.enable": "false"})
     own = {"streams.num.warmup.replicas": "3"}
-    group = DynamicConfigs(broker, {(32, "g"): own}).group("g")
+    group = DynamicConfigs(broker, lambda: {(32, "g"): own}).group("g")
     internal = {name for name, key in GROUP_KEYS.items() if key.internal}
     assert {entry.name for entry in describe_group(group)} & internal == {
         "share.assignor.offload.enable",

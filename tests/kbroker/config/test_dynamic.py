@@ -11,13 +11,13 @@ Values = dict[tuple[int, str], dict[str, str]]
 
 
 def test_topics_without_overrides_share_one_configuration() -> None:
-    configs = DynamicConfigs(BrokerConfig(), {})
+    configs = DynamicConfigs(BrokerConfig())
     assert configs.topic("a") is configs.topic("b")
 
 
 def test_a_topic_config_object_is_reused_until_the_config_changes() -> None:
     values: Values = {(TOPIC, "t"): {"retention.ms": "5"}}
-    configs = DynamicConfigs(BrokerConfig(), values)
+    configs = DynamicConfigs(BrokerConfig(), lambda: values)
     before = configs.topic("t")
     assert configs.topic("t") is before
     values[TOPIC, "t"]["retention.ms"] = "6"
@@ -28,7 +28,7 @@ def test_a_topic_config_object_is_reused_until_the_config_changes() -> None:
 
 def test_a_recreated_topic_does_not_inherit_the_old_topics_config() -> None:
     values: Values = {(TOPIC, "t"): {"retention.ms": "5"}}
-    configs = DynamicConfigs(BrokerConfig(), values)
+    configs = DynamicConfigs(BrokerConfig(), lambda: values)
     assert configs.topic("t").retention_ms == 5
     del values[TOPIC, "t"]  # as the image does on deletion, without a notification
     assert configs.topic("t").retention_ms == 604_800_000
@@ -38,7 +38,7 @@ def test_a_recreated_topic_does_not_inherit_the_old_topics_config() -> None:
 
 def test_a_change_of_the_brokers_defaults_reaches_all_topics() -> None:
     values: Values = {(TOPIC, "t"): {"segment.ms": "5"}}
-    configs = DynamicConfigs(BrokerConfig(), values)
+    configs = DynamicConfigs(BrokerConfig(), lambda: values)
     assert configs.topic("t").retention_ms == 604_800_000
     values[BROKER, ""] = {"log.retention.ms": "9"}
     configs.apply([(BROKER, "")])
@@ -49,14 +49,14 @@ def test_a_change_of_the_brokers_defaults_reaches_all_topics() -> None:
 
 def test_the_dynamic_configs_of_another_broker_are_not_applied() -> None:
     values: Values = {(BROKER, "2"): {"log.retention.ms": "9"}}
-    configs = DynamicConfigs(BrokerConfig({"node.id": "1"}), values)
+    configs = DynamicConfigs(BrokerConfig({"node.id": "1"}), lambda: values)
     configs.apply([(BROKER, "2")])
     assert configs.broker.log_retention_ms is None
 
 
 def test_change_callbacks_receive_the_topics_and_keys_that_changed() -> None:
     values: Values = {}
-    configs = DynamicConfigs(BrokerConfig(), values)
+    configs = DynamicConfigs(BrokerConfig(), lambda: values)
     topics: list[str | None] = []
     keys: list[frozenset[str]] = []
     configs.on_topic_change(topics.append)
@@ -76,13 +76,15 @@ def test_change_callbacks_receive_the_topics_and_keys_that_changed() -> None:
 
 def test_an_invalid_dynamic_config_in_the_metadata_is_ignored() -> None:
     values: Values = {(BROKER, ""): {"log.segment.bytes": "1"}}
-    configs = DynamicConfigs(BrokerConfig(), values)
+    configs = DynamicConfigs(BrokerConfig(), lambda: values)
     assert configs.broker.log_segment_bytes == 1 << 30
 
 
 def test_group_configs_in_the_metadata_override_the_broker_defaults() -> None:
     values: Values = {(GROUP, "g"): {"consumer.session.timeout.ms": "50000"}}
-    configs = DynamicConfigs(BrokerConfig({"group.consumer.heartbeat.interval.ms": "7000"}), values)
+    configs = DynamicConfigs(
+        BrokerConfig({"group.consumer.heartbeat.interval.ms": "7000"}), lambda: values
+    )
     assert configs.group("g").consumer_session_timeout_ms == 50_000
     assert configs.group("g").consumer_heartbeat_interval_ms == 7_000
     assert configs.group("other").consumer_session_timeout_ms == 45_000
@@ -92,7 +94,7 @@ def test_a_dynamic_config_without_effect_is_logged_once_per_key(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     values: Values = {(TOPIC, "old"): {"remote.log.copy.disable": "true", "retention.ms": "5"}}
-    configs = DynamicConfigs(BrokerConfig(), values)
+    configs = DynamicConfigs(BrokerConfig(), lambda: values)
     values[TOPIC, "t"] = {
         "remote.log.copy.disable": "true",
         "remote.log.delete.on.disable": "true",
@@ -116,14 +118,14 @@ def test_configs_of_an_unknown_resource_type_are_logged_as_having_no_effect(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     """A newer Kafka release may have written them."""
-    DynamicConfigs(BrokerConfig(), {(64, "x"): {"remote.log.copy.disable": "true"}})
+    DynamicConfigs(BrokerConfig(), lambda: {(64, "x"): {"remote.log.copy.disable": "true"}})
     assert caplog.messages == [
         "these keys have no effect (first set on resource x of type 64): remote.log.copy.disable"
     ]
 
 
 def test_a_config_change_for_a_deleted_topic_logs_nothing(caplog: pytest.LogCaptureFixture) -> None:
-    DynamicConfigs(BrokerConfig(), {}).changed(TOPIC, "gone")
+    DynamicConfigs(BrokerConfig()).changed(TOPIC, "gone")
     assert not caplog.messages
 
 
@@ -135,7 +137,7 @@ def test_values_that_only_a_controller_has_accepted_are_ignored() -> None:
         "listener.name.ssl.ssl.keystore.location": "/of/one/broker",
     }
     values: Values = {(BROKER, ""): {**invalid, "log.retention.ms": "9"}}
-    configs = DynamicConfigs(BrokerConfig(), values)
+    configs = DynamicConfigs(BrokerConfig(), lambda: values)
     assert configs.broker.dynamic_defaults == configs.valid("") == {"log.retention.ms": "9"}
     assert configs.throttle("leader.replication.throttled.rate") is None
 
@@ -144,7 +146,7 @@ def test_a_key_whose_value_conflicts_keeps_its_earlier_one_and_other_keys_change
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     values: Values = {(BROKER, "1"): {"log.retention.ms": "9", "log.roll.ms": "9"}}
-    configs = DynamicConfigs(BrokerConfig({"node.id": "1"}), values)
+    configs = DynamicConfigs(BrokerConfig({"node.id": "1"}), lambda: values)
     values[BROKER, "1"] = {"log.retention.ms": "0", "log.roll.jitter.ms": "10"}
     values[BROKER, ""] = {"log.retention.bytes": "5"}
     configs.apply(values)
@@ -171,5 +173,5 @@ def test_a_start_with_a_changed_properties_file_keeps_the_other_stored_values(
         "max.connections.per.ip.overrides": "127.0.0.1:9",
     }
     values: Values = {(BROKER, ""): defaults, (BROKER, "1"): conflicting | own}
-    broker = DynamicConfigs(BrokerConfig({"node.id": "1", **static}), values).broker
+    broker = DynamicConfigs(BrokerConfig({"node.id": "1", **static}), lambda: values).broker
     assert (broker.dynamic_defaults, broker.dynamic) == (defaults, own)

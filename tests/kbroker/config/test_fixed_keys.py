@@ -49,7 +49,9 @@ def test_a_malformed_value_with_a_listener_prefix_is_refused_for_another_broker(
 def test_stored_dynamic_values_of_read_only_configs_are_ignored_with_one_warning(resource, caplog):
     fixed = {prefix + key: "sesame" for prefix in PREFIXES for key in FIXED}
     config = BrokerConfig()
-    configs = DynamicConfigs(config, {(BROKER, resource): fixed | {"log.retention.ms": "5"}})
+    configs = DynamicConfigs(
+        config, lambda: {(BROKER, resource): fixed | {"log.retention.ms": "5"}}
+    )
     configs.changed(BROKER, resource)
     assert config.log_retention_ms == 5
     assert config.kbroker_scram_users is None

@@ -66,7 +66,7 @@ def test_only_describe_configs_shows_the_brokers_difference_and_ignores_its_form
 
 def test_a_dynamic_value_of_an_old_broker_key_reaches_the_topics():
     values, told = {}, []
-    configs = DynamicConfigs(old(), values)
+    configs = DynamicConfigs(old(), lambda: values)
     configs.on_topic_change(told.append)
     assert log_config(configs.topic("t")).message_downconversion_enable
     values[BROKER, ""] = {"log.message.downconversion.enable": "false"}
@@ -219,6 +219,6 @@ def test_the_defaults_for_tests_leave_out_the_keys_that_the_release_lacks():
 
 def test_a_later_release_applies_the_stored_broker_values_that_it_accepts(caplog):
     stored = {(BROKER, ""): {"log.segment.bytes": "200", "log.retention.ms": "7"}}
-    topic = DynamicConfigs(BrokerConfig(), stored).topic("t")
+    topic = DynamicConfigs(BrokerConfig(), lambda: stored).topic("t")
     assert (topic.segment_bytes, topic.retention_ms) == (1 << 30, 7)
     assert "Invalid value 200 for configuration log.segment.bytes" in caplog.text

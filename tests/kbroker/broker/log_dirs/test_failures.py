@@ -40,7 +40,7 @@ class ThreeLogDirs:
             directories.append(directory)
         self.store = LogStore(directories, clock)
         image = ClusterImage().image
-        configs = DynamicConfigs(config, image.configs)
+        configs = DynamicConfigs(config, lambda: image.configs)
         assignments = Assignments(NobodyThere(), NODE_ID, lambda: 1)
         moves = Moves(self.store, assignments, config, configs, clock)
         table = PartitionTable(image)

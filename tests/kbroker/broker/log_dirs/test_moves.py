@@ -84,7 +84,7 @@ class MovablePartition:
         self.controller = Controller()
         self.home, self.target = self._directory("/home", HOME), self._directory("/target", TARGET)
         clock, config = WallClock(), BrokerConfig({"node.id": str(NODE_ID)})
-        self.configs = configs = DynamicConfigs(config, self.cluster.image.configs)
+        self.configs = configs = DynamicConfigs(config, lambda: self.cluster.image.configs)
         self.store = store = LogStore([self.home, self.target], clock)
         self.assignments = Assignments(self.controller, NODE_ID, lambda: 1)
         self.moves = Moves(store, self.assignments, config, configs, clock)

@@ -32,7 +32,7 @@ class UnsyncedLogs:
         self.disk = SimDisk(random.Random(1))
         self.disk.make_dir("/data")
         self.disk.fsync_dir("/")
-        self.configs = DynamicConfigs(BrokerConfig({"log.index.size.max.bytes": "4096"}), {})
+        self.configs = DynamicConfigs(BrokerConfig({"log.index.size.max.bytes": "4096"}))
 
     def open(self) -> LogStore:
         directory = open_log_dir(self.disk, "/data", rng=random.Random(2), now_ms=NOW_MS)
@@ -49,7 +49,7 @@ class UnsyncedLogs:
 
 def test_logs_share_their_config_until_the_topic_or_a_default_changes() -> None:
     rig, values = UnsyncedLogs(), {}
-    store, configs = rig.open(), DynamicConfigs(BrokerConfig({}), values)
+    store, configs = rig.open(), DynamicConfigs(BrokerConfig({}), lambda: values)
 
     def config_of(topic, index):
         return store.open(topic, index, b"t" * 16, configs, UNASSIGNED_DIRECTORY).config

@@ -270,6 +270,16 @@ CONTROLLER: Final = NODES + 1
 apart = brokers_of(CONTROLLER)
 
 
+def aged(node_id: int) -> dict[str, str]:
+    """Return the settings of `apart`, with which a snapshot soon replaces the metadata log."""
+    return {
+        **apart(node_id),
+        "metadata.log.max.record.bytes.between.snapshots": "300",
+        "metadata.log.segment.ms": "1000",
+        "metadata.max.retention.bytes": "1",
+    }
+
+
 # Writing through faults
 
 PATIENCE_S: Final = 1.0

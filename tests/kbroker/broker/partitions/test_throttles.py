@@ -56,7 +56,7 @@ class Context:
 
     def __init__(self) -> None:
         self.values: dict[tuple[int, str], dict[str, str]] = {}
-        self.configs = DynamicConfigs(BrokerConfig({"node.id": "1"}), self.values)
+        self.configs = DynamicConfigs(BrokerConfig({"node.id": "1"}), lambda: self.values)
         self.leader = leader_throttle(self.configs)
         self.follower = follower_throttle(self.configs)
 
