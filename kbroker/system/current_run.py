@@ -14,6 +14,7 @@ class Run:
     def __init__(self) -> None:
         self.began_s = time.time() - ASSUMED_RUN_S
         self._test: tuple[int, str | None] = (0, None)
+        self.test_began_s = 0.0  # including its fixtures
 
     def begin(self, began_s: float | None) -> None:
         """Begin a run now, or join one that another process has begun."""

@@ -46,14 +46,15 @@ class Reporter:
     has_kept: bool = False
     test: str = ""  # that has started the broker, for a failure without a name
 
-    def lines(self, failed_test: str | None = None) -> list[str]:
+    def lines(self, failed_test: str | None = None, began_s: float = 0) -> list[str]:
         """Return the report. With a `keep_dir` and a test's name, even "", also keep the data."""
-        return self.draft(failed_test).published()
+        return self.draft(failed_test, began_s).published()
 
-    def draft(self, failed_test: str | None) -> _Draft:
+    def draft(self, failed_test: str | None, began_s: float) -> _Draft:
         has_failed = failed_test is not None
         try:
-            lines = self.remote.call("report", {"has_failed": has_failed}, REPORT_PATIENCE_S)
+            asked = {"has_failed": has_failed, "began_s": began_s}
+            lines = self.remote.call("report", asked, REPORT_PATIENCE_S)
         except ControlError as error:
             return _Draft(self.title, [f"The state of the broker is not known. {error}"])
         if not has_failed or self.keep_dir is None:
@@ -63,6 +64,7 @@ class Reporter:
             "test": failed_test or self.test,
             "report": "\n".join(lines),
             "run_began_s": RUN.began_s,
+            "began_s": began_s,
         }
         try:
             pending = self.remote.call("keep", {"directory": self.keep_dir, **about})
@@ -73,7 +75,7 @@ class Reporter:
     def hold(self) -> None:
         """Report now, since the broker may be gone when the test's outcome is known."""
         if RUN.test is not None and self.remote not in _held:
-            _held[self.remote] = self.draft(RUN.test)
+            _held[self.remote] = self.draft(RUN.test, RUN.test_began_s)
 
     def keep_at_end(self, test: str = "") -> str:
         """Keep the data for a failure that no test runner has reported. Return the text, or ""."""
@@ -112,7 +114,7 @@ def sections(failed_test: str | None = None) -> Iterator[tuple[str, str]]:
     """Yield a title and a text for each broker or cluster that has something to report."""
     drafts = {remote: _held.pop(remote) for remote in list(_held)}
     for remote, reporter in list(_running.items()):
-        drafts[remote] = drafts.get(remote) or reporter.draft(failed_test)
+        drafts[remote] = drafts.get(remote) or reporter.draft(failed_test, RUN.test_began_s)
     for draft in drafts.values():
         if lines := draft.published():
             yield draft.title, "\n".join(lines)

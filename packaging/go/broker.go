@@ -197,9 +197,11 @@ func (b *Broker) report(ctx context.Context, params fields) (string, error) {
 
 // ReportOnFailure logs the [Broker.Report] at the end of a test, if the test has failed.
 // With KBROKER_TEST_KEEP_DIR, it also keeps the data.
-// [Start] does that itself. Call it in tests that share a broker.
+// [Start] does that itself. Call it at the start of each test that shares a broker:
+// the report puts first what has happened since.
 func (b *Broker) ReportOnFailure(t testing.TB) {
 	t.Helper()
+	began := time.Now().UnixMilli()
 	t.Cleanup(func() {
 		t.Helper()
 		if !(t.Failed() || isPanicking()) || b.closed.Load() {
@@ -207,7 +209,7 @@ func (b *Broker) ReportOnFailure(t testing.TB) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		params := fields{"broker": b.started.Broker, "failed_test": t.Name()}
+		params := fields{"broker": b.started.Broker, "failed_test": t.Name(), "began_ms": began}
 		if text, err := b.report(ctx, params); err != nil {
 			t.Logf("There is no report of the broker. %v", err)
 		} else if text != "" {

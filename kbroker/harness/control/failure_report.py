@@ -36,7 +36,7 @@ COUNTED_MAX: Final = 10_000  # offsets of a topic; a larger one is not read
 PATIENCE_S: Final = 5.0
 
 
-async def report_lines(hub: Hub, *, has_failed: bool = True) -> list[str]:
+async def report_lines(hub: Hub, *, has_failed: bool = True, began_s: float = 0) -> list[str]:
     """Describe a broker or cluster within PATIENCE_S. A part that cannot be read says why.
 
     Unless a test has failed, topics alone make no report: programs take an empty one for health.

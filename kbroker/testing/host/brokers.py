@@ -159,11 +159,15 @@ class Brokers:
         failed_test: Annotated[
             str | None, About("the name of a test that has failed, to keep its data")
         ] = None,
+        began_ms: Annotated[
+            int | None, About("when that test began, in milliseconds since 1970")
+        ] = None,
     ) -> Report:
         """Describe the last errors, the topics, the groups and the log, for a failed test."""
         kafka, _, log = self._find(broker)
         reporter = reporter_of(kafka._remote)
-        lines = failures_of(kafka._remote).splitlines() + reporter.lines(failed_test)
+        lines = failures_of(kafka._remote).splitlines()
+        lines += reporter.lines(failed_test, (began_ms or 0) / 1000)
         lines += filter(None, (each.preview() for each in verdicts(kafka._remote)))
         with self.logs.into(log):
             pass_on_logs(kafka._remote.address)

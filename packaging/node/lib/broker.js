@@ -63,10 +63,11 @@ class Broker {
 
   /**
    * @param {string} [failedTest]
+   * @param {number} [beganMs]
    * @returns {Promise<string>}
    */
-  async report(failedTest) {
-    return this.#closing ? "" : (await this.#request("report", { failed_test: failedTest })).text;
+  async report(failedTest, beganMs) {
+    return this.#closing ? "" : (await this.#request("report", { failed_test: failedTest, began_ms: beganMs })).text;
   }
 
   async close() {

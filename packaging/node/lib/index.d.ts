@@ -52,8 +52,9 @@ export interface Broker extends Operations, AsyncDisposable {
   /**
    * Describe the last errors, the topics, the groups and the log. It is empty if there is nothing but topics.
    * With the name of a failed test, always list the topics, and keep the data in KBROKER_TEST_KEEP_DIR if that is set.
+   * On a shared broker, pass the `Date.now()` of the test's start, so that what has happened since comes first.
    */
-  report(failedTest?: string): Promise<string>;
+  report(failedTest?: string, beganMs?: number): Promise<string>;
   /** End the broker and delete its data. Rejects if it has failed, or its check has. Later calls do nothing. */
   close(): Promise<void>;
 }

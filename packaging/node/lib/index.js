@@ -2,6 +2,7 @@
 "use strict";
 
 const fs = require("node:fs");
+const { performance } = require("node:perf_hooks");
 const { Broker } = require("./broker.js");
 const { encodeFields } = require("./codec.js");
 const {
@@ -84,18 +85,19 @@ async function withBroker(...values) {
 
 /**
  * @param {any} test
- * @param {{report(failedTest: string): Promise<string>}} kafka
+ * @param {{report(failedTest: string, beganMs: number): Promise<string>}} kafka
  */
 function reportOnFailure(test, kafka) {
   if (!isTest(test)) throw new InvalidArgument("reportOnFailure takes the context of a test of node:test or Vitest.");
+  const beganMs = Math.floor(performance.timeOrigin + performance.now()); // tests often fake Date
   if (test.onTestFinished) {
     test.onTestFinished(async () => {
       const { state, errors } = test.task.result;
-      if (state === "fail") annotate(errors?.[0], await reportOrExcuse(kafka, test.task.name));
+      if (state === "fail") annotate(errors?.[0], await reportOrExcuse(kafka, test.task.name, beganMs));
     });
   } else {
     test.after(async () => {
-      if (!test.passed) show(test, await reportOrExcuse(kafka, test.name));
+      if (!test.passed) show(test, await reportOrExcuse(kafka, test.name, beganMs));
     });
   }
 }
@@ -113,9 +115,9 @@ function isTest(value) {
   return typeof (value?.onTestFinished ?? value?.after) === "function";
 }
 
-/** @param {{report(failedTest: string): Promise<string>}} kafka */
-function reportOrExcuse(kafka, name = "") {
-  return kafka.report(name).catch((error) => `There is no report of the broker. ${error.message}`);
+/** @param {{report(failedTest: string, beganMs: number): Promise<string>}} kafka */
+function reportOrExcuse(kafka, name = "", beganMs = 0) {
+  return kafka.report(name, beganMs).catch((error) => `There is no report of the broker. ${error.message}`);
 }
 
 /**

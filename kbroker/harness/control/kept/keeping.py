@@ -36,7 +36,9 @@ CHECKPOINT_S: Final = 10.0
 _REBUILT: Final = (OFFSET_INDEX, TIME_INDEX)
 
 
-async def keep(hub: Hub, directory: str, test: str, report: str, run_began_s: float) -> str:
+async def keep(
+    hub: Hub, directory: str, test: str, report: str, run_began_s: float, began_s: float = 0
+) -> str:
     """Save all data in a hidden file, and return its path for `publish`. Raises ControlError."""
     await hub.check_whole("That")
     try:

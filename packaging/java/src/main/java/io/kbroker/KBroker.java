@@ -1,5 +1,6 @@
 package io.kbroker;
 
+import java.time.Instant;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -115,12 +116,19 @@ public final class KBroker extends Operations implements AutoCloseable {
 
     /** Adds the report as {@link #addReportTo(Throwable)} does. If the data is kept, its file is named for the test. */
     public void addReportTo(Throwable failure, String test) {
+        addReportTo(failure, test, null);
+    }
+
+    /** Adds the report of a test that shares the broker. What has happened since {@code began} comes first. */
+    public void addReportTo(Throwable failure, String test, Instant began) {
         if (isClosed.get() || isSkip(failure) || hasReport(failure)) {
             return;
         }
         String text;
         try {
-            text = (String) ask("report", Map.of("broker", started.broker(), "failed_test", test)).get("text");
+            long beganMs = began == null ? 0 : began.toEpochMilli();
+            text = (String) ask("report", Map.of("broker", started.broker(), "failed_test", test, "began_ms", beganMs))
+                    .get("text");
         } catch (KBrokerException error) {
             text = "There is no report on " + this + ". " + error.getMessage();
         }

@@ -2,6 +2,7 @@ package io.kbroker.junit;
 
 import io.kbroker.KBroker;
 import java.lang.reflect.Method;
+import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
 import org.junit.jupiter.api.extension.AfterEachCallback;
@@ -87,14 +88,14 @@ final class KBrokerExtension implements BeforeAllCallback, BeforeEachCallback, A
     private static void report(ExtensionContext context, Throwable failure) {
         String name = context.getTestMethod().map(Method::getName).orElse(context.getDisplayName());
         Optional.ofNullable(context.getStore(NAMESPACE).get(IN_USE, Use.class))
-                .ifPresent(use -> use.kafka().addReportTo(failure, name));
+                .ifPresent(use -> use.kafka().addReportTo(failure, name, use.began()));
     }
 
     private static void inject(ExtensionContext context) {
         KBroker kafka = broker(context);
         var fields = new InjectedFields(kafka);
         Store store = context.getStore(NAMESPACE);
-        store.put(IN_USE, new Use(kafka));
+        store.put(IN_USE, new Use(kafka, Instant.now()));
         store.put(fields, new Cleanup(fields::restore));
         fields.inject(context, Declaration.of(context).scope());
     }
@@ -111,7 +112,7 @@ final class KBrokerExtension implements BeforeAllCallback, BeforeEachCallback, A
     }
 
     /** Hides a broker from the store, which since JUnit 5.13 would close it. */
-    private record Use(KBroker kafka) {}
+    private record Use(KBroker kafka, Instant began) {}
 
     // JUnit before 5.13 closes only a CloseableResource, and later versions warn unless it is AutoCloseable too.
     private record Running(KBroker kafka) implements Store.CloseableResource, AutoCloseable {

@@ -3,6 +3,7 @@ package io.kbroker.spring;
 import io.kbroker.KBroker;
 import java.lang.reflect.Constructor;
 import java.lang.reflect.Method;
+import java.time.Instant;
 import java.util.Arrays;
 import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
@@ -41,6 +42,7 @@ final class EmbeddedKBrokerExtension implements BeforeAllCallback, BeforeEachCal
         if (!usesSpring(context)) {
             var loan = SpringKafkaTest.lend(own(context).adapter());
             context.getStore(NAMESPACE).put(loan, loan);
+            context.getStore(NAMESPACE).put(Instant.class, Instant.now());
         }
     }
 
@@ -62,7 +64,8 @@ final class EmbeddedKBrokerExtension implements BeforeAllCallback, BeforeEachCal
     public void afterTestExecution(ExtensionContext context) {
         if (!usesSpring(context)) {
             String name = context.getRequiredTestMethod().getName();
-            context.getExecutionException().ifPresent(failure -> own(context).kafka().addReportTo(failure, name));
+            Instant began = context.getStore(NAMESPACE).get(Instant.class, Instant.class);
+            context.getExecutionException().ifPresent(error -> own(context).kafka().addReportTo(error, name, began));
         }
     }
 

@@ -1,6 +1,7 @@
 package io.kbroker.spring;
 
 import io.kbroker.KBroker;
+import java.time.Instant;
 import java.util.Optional;
 import org.springframework.test.context.TestContext;
 import org.springframework.test.context.TestContextAnnotationUtils;
@@ -10,6 +11,7 @@ import org.springframework.test.context.support.AbstractTestExecutionListener;
 final class KBrokerTestExecutionListener extends AbstractTestExecutionListener {
     /** Below the listeners for {@code @DirtiesContext}, so that this one runs after them when a test ends. */
     private static final int ORDER = 1400;
+    private static final String BEGAN = "io.kbroker.began";
     private static final ThreadLocal<RuntimeException> STOP_FAILURE = new ThreadLocal<>();
 
     /** Closes a broker, and keeps its error for the test: Spring only logs what a bean's destruction throws. */
@@ -28,9 +30,16 @@ final class KBrokerTestExecutionListener extends AbstractTestExecutionListener {
     }
 
     @Override
+    public void beforeTestMethod(TestContext test) {
+        test.setAttribute(BEGAN, Instant.now());
+    }
+
+    @Override
     public void afterTestExecution(TestContext test) {
         if (test.getTestException() != null) {
-            broker(test).ifPresent(kafka -> kafka.addReportTo(test.getTestException(), test.getTestMethod().getName()));
+            String name = test.getTestMethod().getName();
+            Instant began = (Instant) test.getAttribute(BEGAN);
+            broker(test).ifPresent(kafka -> kafka.addReportTo(test.getTestException(), name, began));
         }
     }
 
