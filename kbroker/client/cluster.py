@@ -309,7 +309,7 @@ class Cluster:
     async def _connection(self, address: tuple[str, int]) -> Connection:
         async with self._opening.setdefault(address, trio.Lock()):
             connection = self._connections.get(address)
-            if connection is None or not connection.is_open:
+            if connection is None or not await connection.is_reusable():
                 connection = await Connection.open(
                     *address, self._connect, client_id=self._client_id
                 )

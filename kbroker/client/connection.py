@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 
 import trio
 
+from kbroker.common.network.transport import WatchedStream, has_ended
 from kbroker.system.sockets import error_text
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE, ApiKey
@@ -37,6 +38,7 @@ RESPONSE_BYTES_MAX = 256 * 1024 * 1024
 
 _NO_TIMEOUT = nullcontext()  # cheaper than a cancel scope without a deadline
 _SIZE = Struct(">i")
+_CORRELATION_IDS = 1 << 31  # a follower can use them up within days
 _TLS_ALERT = b"\x15\x03"  # as a size, this is above RESPONSE_BYTES_MAX
 
 # The version ranges that this client uses, where narrower than the schemas'. In higher versions,
@@ -81,7 +83,7 @@ def node_versions(release: Release) -> Mapping[int, tuple[int, int]]:
     return {key: versions for key, versions in found.items() if versions is not None}
 
 
-class LoginStream:
+class LoginStream(WatchedStream):
     """A stream on which a connection must log in with SASL after it has negotiated versions."""
 
     def __init__(self, stream: Stream, log_in: Callable[[Ask], Awaitable[float]]) -> None:
@@ -90,6 +92,10 @@ class LoginStream:
         self.receive_some = stream.receive_some
         self.aclose = stream.aclose
         self.log_in = log_in
+        self._inner = stream
+
+    def has_ended(self) -> bool:
+        return has_ended(self._inner)
 
 
 class Connection:
@@ -111,6 +117,8 @@ class Connection:
         self._timeout_s = timeout_s
         self._versions: dict[int, tuple[int, int]] = {}
         self._correlation_id = 0
+        self._sent_count = 0
+        self._is_last_answered = True
         self._turn = trio.Lock()
         self._login_due_s = inf
 
@@ -187,6 +195,17 @@ class Connection:
         version = self.version(request.API_KEY)
         payload = _encoded(request, request.API_KEY, version)
         await self._in_turn(request.API_KEY, version, payload, self._timeout_s, is_answered=False)
+
+    async def is_reusable(self) -> bool:
+        """Return True, without a pause, if a kept connection can take another request.
+
+        Otherwise close it. A broker closes idle connections, and all of them when it stops. After
+        a request without a response, closing reports an error, which the next request must raise.
+        """
+        is_idle = self._is_last_answered and not self._turn.locked()
+        if self.is_open and is_idle and has_ended(self._stream):
+            await self.close()
+        return self.is_open
 
     async def close(self) -> None:
         self.is_open = False
@@ -268,6 +287,7 @@ class Connection:
             await self._turn.acquire()
         else:
             self._turn.acquire_nowait()  # without a pass of the event loop
+        self._is_last_answered = is_answered
         try:
             with (
                 _NO_TIMEOUT
@@ -290,7 +310,8 @@ class Connection:
             self._turn.release()
 
     async def _send(self, api_key: int, version: int, payload: bytes) -> None:
-        self._correlation_id += 1
+        self._sent_count += 1
+        self._correlation_id = (self._correlation_id + 1) % _CORRELATION_IDS
         header = frame.request_header(api_key, version, self._correlation_id, self._client_id)
         try:
             await self._stream.send_all(_SIZE.pack(len(header) + len(payload)) + header + payload)
@@ -331,7 +352,7 @@ class Connection:
 
     def _lost(self) -> Disconnected:
         # A secure listener closes at the first request (TLS) or at the second (SASL).
-        hint = " Does it need TLS or a SASL login?" if self._correlation_id <= 2 else ""
+        hint = " Does it need TLS or a SASL login?" if self._sent_count <= 2 else ""
         return Disconnected(f"The broker at {self.address} closed the connection.{hint}")
 
 

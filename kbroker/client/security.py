@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.common.network.transport import WatchedStream, has_ended
 from kbroker.security.authentication.errors import AuthenticationError, TlsError
 from kbroker.security.authentication.tls import PIECE_BYTES, RECORD_BYTES
 from kbroker.wire.errors import ErrorCode
@@ -88,7 +89,7 @@ async def log_in(sasl: SaslClient, ask: Ask, failure: Failure) -> float:
         raise failure(str(error)) from error
 
 
-class _TlsStream:
+class _TlsStream(WatchedStream):
     """A stream with TLS, for one task at a time.
 
     Unlike `trio.SSLStream`, it does not spend a pass of the event loop on each TLS record.
@@ -124,6 +125,9 @@ class _TlsStream:
                 await self._fill()
         except TlsError as error:
             raise self._failure(f"TLS failed: {error}") from error
+
+    def has_ended(self) -> bool:
+        return has_ended(self._inner)
 
     async def aclose(self) -> None:
         await self._inner.aclose()

@@ -10,6 +10,7 @@ from __future__ import annotations
 import errno
 import os
 import socket
+from abc import ABC, abstractmethod
 from typing import TYPE_CHECKING, Protocol
 
 import trio
@@ -94,6 +95,24 @@ class Stream(Protocol):
     async def aclose(self) -> None: ...
 
 
+class WatchedStream(ABC):
+    """A stream whose other end may close it while it is not in use."""
+
+    __slots__ = ()
+
+    @abstractmethod
+    def has_ended(self) -> bool:
+        """Return True if anything has arrived. Call it only while no response is due.
+
+        Any bytes count, since TLS announces the end with some. They may be consumed.
+        """
+
+
+def has_ended(stream: Stream) -> bool:
+    """Return True if the other end is known to have closed a stream on which nothing is due."""
+    return isinstance(stream, WatchedStream) and stream.has_ended()
+
+
 class Network(Protocol):
     """Creates listeners and connections."""
 
@@ -165,7 +184,7 @@ class SocketTransport:
         return self._fd
 
 
-class TransportStream:
+class TransportStream(WatchedStream):
     """The client's end of a transport.
 
     It yields only when it must wait, because a pass of the event loop costs more than sending a
@@ -199,6 +218,13 @@ class TransportStream:
                     await self._transport.wait_readable()
         except OSError as error:
             raise trio.BrokenResourceError from error
+
+    def has_ended(self) -> bool:
+        try:
+            self._transport.receive_nowait(self._buffer)
+        except OSError as error:
+            return not isinstance(error, BlockingIOError)
+        return True
 
     async def aclose(self) -> None:
         self._transport.close()

@@ -160,6 +160,6 @@ class _View:
 
     async def _connection(self, address: tuple[str, int]) -> Connection:
         connection = self._connections.get(address)
-        if connection is None or not connection.is_open:
+        if connection is None or not await connection.is_reusable():
             connection = self._connections[address] = await _open(address, self._connect)
         return connection

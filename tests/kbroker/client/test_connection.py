@@ -186,3 +186,20 @@ def test_an_error_code_becomes_a_broker_error_with_a_message() -> None:
     assert is_retriable(raised.value)
     with pytest.raises(BrokerError, match="UNKNOWN_SERVER_ERROR"):
         check(9999, "x")
+
+
+async def test_correlation_ids_start_over_after_the_largest_int32() -> None:
+    sent = []
+
+    def answer(key: int, version: int, correlation_id: int) -> bytes:
+        if key == ApiKey.API_VERSIONS:
+            return serving_heartbeats(key, version, correlation_id)
+        sent.append(correlation_id)
+        header = frame.response_header(key, version, correlation_id)
+        return sized(header + codec.encode(HeartbeatResponse(), version))
+
+    connection = await open_to(Peer(answer))
+    connection._correlation_id = 2**31 - 2
+    for _ in range(3):
+        await connection.ask(HeartbeatRequest(group_id="g"), HeartbeatResponse)
+    assert sent == [2**31 - 1, 0, 1]

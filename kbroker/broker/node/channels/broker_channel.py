@@ -85,7 +85,7 @@ class BrokerChannel:
         response: type[ResponseT] = API_TABLE[request.API_KEY].response  # type: ignore[assignment]
         try:
             connection = self._connections.get(key)
-            if connection is None or not connection.is_open:
+            if connection is None or not await connection.is_reusable():
                 async with self._opening.setdefault(key, trio.Lock()):
                     connection = self._connections.get(key)
                     if connection is None or not connection.is_open:

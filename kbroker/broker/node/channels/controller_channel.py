@@ -156,7 +156,7 @@ class QuorumChannel:
             with trio.CancelScope() as scope:
                 self._asking[scope] = controller.epoch
                 try:
-                    if connection is None or not connection.is_open:
+                    if connection is None or not await connection.is_reusable():
                         connection = await self._connected(leader, limit)
                     response = await _ask(connection, request, caller)
                 finally:

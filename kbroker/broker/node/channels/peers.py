@@ -262,7 +262,10 @@ class Peers:
 
     async def _connection(self, lane: Lane) -> Connection:
         """Take the lane's idle connection, or open one. Raises ClientError if that fails."""
-        return self._idle.pop(lane, None) or await Connection.open(
+        kept = self._idle.pop(lane, None)
+        if kept is not None and await kept.is_reusable():
+            return kept
+        return await Connection.open(
             *lane[0],
             self.connect,
             spoken=node_versions(self._release),

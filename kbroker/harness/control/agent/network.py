@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.common.network.transport import WatchedStream, has_ended
 from kbroker.system.sockets import has_hung_up
 
 if TYPE_CHECKING:
@@ -170,7 +171,7 @@ class _Listener:
             self._is_bound = True
 
 
-class _Stream:
+class _Stream(WatchedStream):
     def __init__(self, inner: Stream, port: int, network: ControlledNetwork) -> None:
         self._inner = inner
         self._port = port
@@ -184,6 +185,9 @@ class _Stream:
         received = await self._inner.receive_some()
         await self._network.wait_reachable(self._port)
         return received
+
+    def has_ended(self) -> bool:
+        return has_ended(self._inner)
 
     async def aclose(self) -> None:
         await self._inner.aclose()
