@@ -18,7 +18,7 @@ import re
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from kbroker.storage.errors import CorruptFile
-from kbroker.storage.file_names import checked_name
+from kbroker.storage.file_names import partition_dir
 
 from .java_properties import MalformedEscape
 from .java_properties import parse as parse_properties
@@ -102,7 +102,9 @@ def _encode_entries(lines: list[str]) -> bytes:
 
 def _parse_offset(line: str) -> tuple[Partition, int]:
     topic, partition, offset = _SPACES.split(line)
-    return (checked_name(topic), int(partition)), int(offset)
+    key = (topic, int(partition))
+    partition_dir(*key)  # checks it. Only that name becomes a path: a topic may be called `...`.
+    return key, int(offset)
 
 
 def read_offsets(disk: Disk, path: str) -> dict[Partition, int]:
