@@ -32,10 +32,11 @@ class Deletion(NamedTuple):
 class Deletions:
     """The pending deletions of any number of logs, soonest first."""
 
-    __slots__ = ("_heap",)
+    __slots__ = ("_checked_ms", "_heap")
 
     def __init__(self) -> None:
         self._heap: list[Deletion] = []
+        self._checked_ms = 0
 
     def __len__(self) -> int:
         return len(self._heap)
@@ -44,7 +45,13 @@ class Deletions:
         heapq.heappush(self._heap, Deletion(due_ms, path, is_dir))
 
     def take_expired(self, now_ms: int) -> list[Deletion]:
-        """Pop the deletions that are due, soonest first, for the caller to `run`."""
+        """Pop the deletions that are due, soonest first, for the caller to `run`.
+
+        If the clock was set back since the last call, so are the times of all deletions.
+        """
+        back_ms, self._checked_ms = self._checked_ms - now_ms, now_ms
+        if back_ms > 0:
+            self._heap = [each._replace(due_ms=each.due_ms - back_ms) for each in self._heap]
         expired = []
         while self._heap and self._heap[0].due_ms <= now_ms:
             expired.append(heapq.heappop(self._heap))

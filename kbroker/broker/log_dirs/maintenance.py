@@ -155,7 +155,8 @@ class Maintenance:
             if (
                 not partition.offline
                 and opened.unflushed_records
-                and now_ms - opened.last_flush_ms >= opened.config.flush_ms
+                # The age is negative if the clock was set back.
+                and not 0 <= now_ms - opened.last_flush_ms < opened.config.flush_ms
             ):
                 self._request_flush(partition)
         await trio.lowlevel.checkpoint()

@@ -263,7 +263,8 @@ class StateShard:
         interval_ms = self._config.share_coordinator_cold_partition_snapshot_interval_ms
         for key in list(self.states):
             state = self.states.get(key)
-            if state is not None and now_ms - state.written_ms >= interval_ms:
+            # The age is negative if the clock was set back.
+            if state is not None and not 0 <= now_ms - state.written_ms < interval_ms:
                 yield [Record(key, state.next_snapshot(now_ms))]
 
     def on_loaded(self, now: Now) -> Decision:

@@ -7,7 +7,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
-from kbroker.broker.coordinators.runtime.deadlines import Deadline
+from kbroker.broker.coordinators.runtime.deadlines import NEVER, Deadline
 from kbroker.broker.coordinators.runtime.replaced import Replaced
 from kbroker.broker.coordinators.runtime.result import Result
 from kbroker.common.text import count_text
@@ -95,6 +95,8 @@ class TransactionShard:
         self._tasks = tasks
         self._transaction_version = transaction_version
         self._timeouts: dict[str, Deadline[TransactionEvent]] = {}
+        # For the same ids, the time of the timers at which the transaction is certainly overdue.
+        self._limits_ms: dict[str, int] = {}
         self._expiry: Deadline[TransactionEvent] = Deadline(self, ExpiryDue())
 
     # --- decisions
@@ -274,24 +276,34 @@ class TransactionShard:
     # --- time
 
     def _watch(self, transactional_id: str, transaction: Transaction, now: Now) -> None:
+        """Start to watch a transaction that has just begun, or was loaded."""
+        if transactional_id not in self._timeouts:
+            self._timeouts[transactional_id] = Deadline(self, TimeoutDue(transactional_id))
+        self._limits_ms[transactional_id] = now.timer_ms + transaction.timeout_ms + 1
+        self._schedule_check(transactional_id, transaction, now)
+
+    def _schedule_check(self, transactional_id: str, transaction: Transaction, now: Now) -> None:
         """Schedule an open transaction's timeout, rounded up to Kafka's check interval."""
-        deadline = self._timeouts.get(transactional_id)
-        if deadline is None:
-            event = TimeoutDue(transactional_id)
-            deadline = self._timeouts[transactional_id] = Deadline(self, event)
         left_ms = transaction.started_ms + transaction.timeout_ms + 1 - now.wall_ms
+        if transaction.started_ms > now.wall_ms:
+            left_ms = 0  # a clock is wrong, and may be corrected at any time
+        left_ms = min(left_ms, self._limits_ms[transactional_id] - now.timer_ms)
         due_ms = now.timer_ms + max(left_ms, 1)
         interval_ms = self._config.transaction_abort_timed_out_transaction_cleanup_interval_ms
-        self._deadlines.set(deadline, -(-due_ms // interval_ms) * interval_ms)
+        self._deadlines.set(
+            self._timeouts[transactional_id], -(-due_ms // interval_ms) * interval_ms
+        )
 
     def is_overdue(self, transactional_id: str, now: Now) -> bool:
-        """Return True if the transaction has been open for longer than its timeout."""
+        """Return True if the transaction has been open for longer than its timeout.
+
+        Only the wall clock covers the time before a load, but it may have been set back.
+        """
         found = self.transactions.get(transactional_id)
-        return (
-            found is not None
-            and found.state is State.ONGOING
-            and found.started_ms + found.timeout_ms < now.wall_ms
-        )
+        if found is None or found.state is not State.ONGOING:
+            return False
+        limit_ms = self._limits_ms.get(transactional_id, NEVER)
+        return found.started_ms + found.timeout_ms < now.wall_ms or limit_ms <= now.timer_ms
 
     def on_deadline(self, event: TransactionEvent, now: Now) -> TransactionResult:
         result: TransactionResult = Result(now)
@@ -301,11 +313,11 @@ class TransactionShard:
         transactional_id = event.transactional_id
         transaction = self.transactions.get(transactional_id)
         if transaction is None or transaction.state is not State.ONGOING:
-            del self._timeouts[transactional_id]
+            del self._timeouts[transactional_id], self._limits_ms[transactional_id]
             return result
         if self.is_overdue(transactional_id, now):
             result.answer(self._tasks, TimedOut(self.index, transactional_id))
-        self._watch(transactional_id, transaction, now)  # again, should the abort fail
+        self._schedule_check(transactional_id, transaction, now)  # again, should the abort fail
         return result
 
     def _expire(self, result: TransactionResult) -> None:

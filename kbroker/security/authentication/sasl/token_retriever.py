@@ -72,7 +72,9 @@ class TokenRetriever:
                 raise AuthenticationError(f"{self._endpoint.key_name}: {error}") from error
             # This also keeps a file that holds no token from being sent to the broker.
             claims = decode_part(token.partition(".")[2].partition(".")[0])
-            self._refresh_ms = now_ms + (claim_ms(claims, "exp") - now_ms) * REUSED_SHARE
+            expires_ms = claim_ms(claims, "exp")
+            # Never after the expiry, even if the clock is ahead now and is corrected later.
+            self._refresh_ms = min(now_ms + (expires_ms - now_ms) * REUSED_SHARE, expires_ms)
             self._token = token
         return oauthbearer_client(self._token, self._extensions)
 

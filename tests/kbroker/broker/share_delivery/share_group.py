@@ -82,11 +82,11 @@ class ShareGroup:
 
 
 @asynccontextmanager
-async def running(settings=(), config=(), machine=None, topics=()):
+async def running(settings=(), config=(), machine=None, topics=(), clock=None):
     machine = machine or Machine()
     settings = SETTINGS | dict(settings)
     async with machine.broker(
-        TopicSpec("t", 2), *topics, settings=settings, clock=TrioClock()
+        TopicSpec("t", 2), *topics, settings=settings, clock=clock or TrioClock()
     ) as client:
         rig = ShareGroup(
             client, lambda: machine.network.connect(*client.stream.transport.peer_address)

@@ -11,6 +11,7 @@ from kbroker.wire.messages import describe_configs
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from kbroker.wire.messages.list_groups import ListGroupsRequest
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
+from tests.kbroker.broker.context import TrioClock
 from tests.kbroker.broker.transactional import Producer
 from tests.sim.clients.share_session import ACCEPT, RELEASE, RENEW
 from tests.sim.simulator.broker import Machine
@@ -113,6 +114,19 @@ async def test_a_restart_keeps_acknowledgements_and_delivery_counts(autojump_clo
     async with running(settings, machine=machine) as rig:
         assert await rig.lag() == 3
         assert await (await rig.session()).fetch() == [(1, 1, 1), (3, 3, 2), (5, 5, 1)]
+
+
+async def test_share_group_state_is_pruned_after_the_clock_was_set_back(autojump_clock):
+    clock = TrioClock()
+    async with running(PRUNING, clock=clock) as rig:
+        session = await rig.session()
+        await rig.produce(6)
+        await session.fetch()
+        for offset in range(5):
+            await session.acknowledge((offset, offset, ACCEPT))
+        clock.ahead_ms = -86_400_000
+        await trio.sleep(4)
+        assert await stored_count(rig) == 2
 
 
 async def test_deleting_a_topic_deletes_its_share_group_state(autojump_clock):

@@ -21,6 +21,8 @@ from jwt.utils import base64url_encode
 from kbroker.broker.node.errors import StartupError
 from kbroker.client.errors import AuthenticationFailed
 from kbroker.security.authentication.sasl.unsecured_tokens import unsecured_token
+from kbroker.security.authentication.sides import client_security
+from tests.kbroker.broker.context import TrioClock
 
 from .secured_broker import CA, claims, jaas, jwks, login, running, signed, signed_with, signing_key
 
@@ -353,3 +355,20 @@ async def test_an_elliptic_key_verifies_only_the_algorithm_of_its_curve(
         message = b".".join(base64url_encode(json.dumps(each).encode()) for each in parts)
         token = message + b"." + base64url_encode(signer.sign(message, key))
         assert await is_accepted(rig, tmp_path, token.decode()) == is_valid
+
+
+async def test_a_token_that_was_retrieved_while_the_clock_was_ahead_is_replaced_once_expired(
+    tmp_path,
+):
+    async def sent_at(at_s):
+        clock.ahead_ms += at_s * 1000 - clock.wall_ms()
+        return next(await sasl.begin()).decode()
+
+    file, clock = tmp_path / "token", TrioClock()
+    properties = {"security.protocol": "SASL_PLAINTEXT", **retrieving(file.as_uri())}
+    sasl = client_security(properties, clock).sasl
+    old, new = signed(claims(0)), signed(claims(3600))
+    file.write_text(old, "utf-8")
+    assert old in await sent_at(86_400)
+    file.write_text(new, "utf-8")
+    assert new in await sent_at(3601)
