@@ -65,6 +65,16 @@ class Version(NamedTuple):
         return self.key(), value | {"canonical": self.is_canonical}
 
 
+class Seeded(NamedTuple):
+    """What seed files have done to a subject, so that a later start does not do it again."""
+
+    versions: dict[str, tuple[int, int]]  # a number and an id, by the hash of the seed's line
+    level: str | None  # the compatibility level that a line gave last
+
+    def record(self, subject: str) -> Record:
+        return {"keytype": "SEED", "subject": subject, "magic": 0}, self._asdict()
+
+
 def setting_record(kind: str, subject: str | None, value: Fields | None) -> Record:
     """Build a CONFIG or MODE record. The subject None stands for the default context."""
     return {"keytype": kind, "subject": subject, "magic": 0}, value
@@ -80,6 +90,10 @@ def writer_record(writer: str | None, last_ids: dict[str, int]) -> Record:
     others = dict(last_ids)
     value = {"writer": writer, "lastId": others.pop(DEFAULT_CONTEXT, 0), "lastIds": others}
     return {"keytype": "NOOP", "magic": 0}, value
+
+
+def is_writer_key(key: object) -> bool:
+    return isinstance(key, dict) and key.get("keytype") == "NOOP"
 
 
 def check_readable(records: list[Record]) -> None:
@@ -114,6 +128,7 @@ class State:
         self.contexts = {DEFAULT_CONTEXT}
         self.last_ids: dict[str, int] = {}  # by context
         self.writer: str | None = None
+        self.seeded: dict[str, Seeded] = {}  # by subject
         self._given: set[int | str] = set()  # the ids and GUIDs that were replayed
 
     def replay(self, key: object, value: Fields | None, timestamp_ms: int | None = None) -> None:
@@ -150,10 +165,29 @@ class State:
                 self.writer = writer
                 for context, number in {DEFAULT_CONTEXT: last, **value.get("lastIds", {})}.items():
                     self._count_id(context, number)
+            case {"keytype": "SEED", "subject": str(subject)}, {"versions": dict(by_line)}:
+                assert value is not None
+                versions = {line: (int(each[0]), int(each[1])) for line, each in by_line.items()}
+                self.seeded[subject] = Seeded(versions, value.get("level"))
             case {"keytype": "NOOP" | "DELETE_SUBJECT" | "CLEAR_SUBJECT"}, None:
                 pass  # Confluent's registry writes these, and they change nothing
             case _:
                 raise ValueError("unknown kind of record")
+
+    def record_for(self, key: object) -> Record:
+        """Return the record that says what the state has under a key. Raises ValueError."""
+        match key:
+            case {"keytype": "SCHEMA", "subject": str(subject), "version": int(number)}:
+                version = self.subjects.get(subject, {}).get(number)
+                value = None if version is None else version.record()[1]
+            case {"keytype": "CONFIG" | "MODE" as kind}:
+                value = self.settings.get((kind, _scope(key)))
+            case {"keytype": "CONTEXT", "context": str(context)}:
+                value = context_record(context, exists=context in self.contexts)[1]
+            case _:
+                raise ValueError("unknown kind of record")
+        assert isinstance(key, dict)
+        return key, value
 
     def setting(self, kind: str, subject: str | None) -> Fields:
         """Return the config or the mode that is in effect for a subject.

@@ -7,11 +7,8 @@ writer learns that it has been replaced.
 
 from __future__ import annotations
 
-import json
-import logging
 import secrets
 from contextlib import asynccontextmanager, suppress
-from itertools import chain
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
@@ -19,7 +16,6 @@ import trio
 from kbroker.client.admin.topics import create_topic
 from kbroker.client.errors import BrokerError, ClientError, check
 from kbroker.client.record_json.forms import GivenRecord
-from kbroker.client.records.reading import BEGINNING, END, Reader, offsets_for
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.operations.writing import write_records
 from kbroker.wire.errors import ErrorCode
@@ -32,14 +28,14 @@ from kbroker.wire.messages.describe_configs import (
 from . import SCHEMAS_TOPIC
 from .budget import Budget, within
 from .errors import Code, RegistryError
+from .replaying import Replay
 from .schema import compact_json
-from .state import REPLAY_ERRORS, Record, State, check_readable, writer_record
+from .state import Record, State, check_readable, writer_record
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+    from collections.abc import AsyncIterator, Awaitable, Callable
 
     from kbroker.client.cluster import Cluster
-    from kbroker.client.records.reading import ConsumedRecord
     from kbroker.harness.control.hub import Hub
 
 T = TypeVar("T")
@@ -49,10 +45,7 @@ REPLICAS_MAX: Final = 3
 TIMEOUT_S: Final = 30.0
 PEEK_S: Final = 5.0
 DECISIONS_MAX: Final = 3
-_PARTITION: Final = (SCHEMAS_TOPIC, 0)
 _TOPIC_RESOURCE: Final = 2
-
-logger = logging.getLogger("kbroker.registry.store")
 
 
 class Store:
@@ -61,13 +54,12 @@ class Store:
     def __init__(self, hub: Hub) -> None:
         self._hub = hub
         self._name = secrets.token_hex(8)
-        self._state = State()
+        self._state_lock = trio.Lock()
+        self._replay = Replay(State())
         self._source: tuple[int, bytes] | None = None  # hub.resets and the topic id
-        self._position = 0
         self._loaded_at: int | None = None  # hub.resets
         self._is_certain = False  # no earlier write can still appear in the topic
         self._peeked: tuple[int, State] | None = None  # with hub.resets
-        self._state_lock = trio.Lock()
         self._write_lock = trio.Lock()
 
     async def read(self, look: Callable[[State], T]) -> T:
@@ -86,7 +78,7 @@ class Store:
         resets = self._hub.resets
         if self._loaded_at == resets:
             self._peeked = None
-            return self._state
+            return self._replay.state
         if self._peeked is not None and self._peeked[0] == resets:
             return self._peeked[1]
         may_change = self._hub.lock.locked()  # a reset writes the seed's schemas last
@@ -102,14 +94,14 @@ class Store:
         async with self._write_lock:
             await self._load()
             for _ in range(DECISIONS_MAX):
-                basis = self._source, self._position
+                basis = self._source, self._replay.position
                 result, records = await self._call(decide)
                 if not records:
                     return result
                 await trio.to_thread.run_sync(check_readable, records)
                 async with self._connected() as cluster:
                     await self._synchronize(cluster)
-                    if basis == (self._source, self._position):
+                    if basis == (self._source, self._replay.position):
                         await self._append(cluster, records)
                         return result
         raise RegistryError(Code.STORE_FAILED, f"Another program keeps writing to {SCHEMAS_TOPIC}.")
@@ -117,13 +109,14 @@ class Store:
     async def _call(self, function: Callable[[State], T]) -> T:
         async with self._state_lock:
             with within(Budget()):  # the thread inherits it
-                return await trio.to_thread.run_sync(function, self._state)
+                return await trio.to_thread.run_sync(function, self._replay.state)
 
     async def _load(self) -> None:
         if self._loaded_at != self._hub.resets:
             async with self._connected() as cluster:
                 if self._hub.is_read_only:
-                    self._state, self._loaded_at = await read_state(cluster), self._hub.resets
+                    self._replay = Replay(await read_state(cluster))
+                    self._loaded_at = self._hub.resets
                 else:
                     await self._synchronize(cluster)
 
@@ -147,39 +140,32 @@ class Store:
         source = self._hub.resets, (await cluster.topic(SCHEMAS_TOPIC)).topic_id
         if source != self._source:
             await cluster.retry(lambda: _check_topic(cluster))
-            self._state = State((await cluster.refresh([SCHEMAS_TOPIC])).cluster_id)
-            self._source, self._position = source, 0
+            state = State((await cluster.refresh([SCHEMAS_TOPIC])).cluster_id)
+            self._source, self._replay = source, Replay(state, self._state_lock)
             self._loaded_at, self._is_certain = None, False
-        await self._catch_up(cluster)
+        await self._replay.catch_up(cluster)
         if self._loaded_at is not None:
             self._check_writer()
         if not self._is_certain:
-            await self._append(cluster, [writer_record(self._name, self._state.last_ids)])
+            await self._append(cluster, [writer_record(self._name, self._replay.state.last_ids)])
+        if records := self._replay.overwriting_records():
+            await self._append(cluster, records)
         self._loaded_at = self._hub.resets
 
     async def _append(self, cluster: Cluster, records: list[Record]) -> None:
         given = [stored_form(each, self._name) for each in records]
         self._is_certain = False
         await write_records(cluster, SCHEMAS_TOPIC, given)
-        await self._catch_up(cluster)
+        await self._replay.catch_up(cluster)
         self._check_writer()
         self._is_certain = True
 
     def _check_writer(self) -> None:
-        if self._state.writer != self._name:
+        if self._replay.state.writer != self._name:
             message = (
                 f"Another registry has taken over {SCHEMAS_TOPIC}. Use it, or restart this one."
             )
             raise RegistryError(Code.STORE_FAILED, message)
-
-    async def _catch_up(self, cluster: Cluster) -> None:
-        end = (await offsets_for(cluster, {_PARTITION: END}))[_PARTITION]
-        reader = Reader(cluster, {_PARTITION: self._position}, reset_to=BEGINNING)
-        while self._position < end:
-            batches = await reader.read(0.1)
-            async with self._state_lock:
-                _replay(self._state, batches)
-                self._position = reader.positions[_PARTITION]
 
 
 async def create_schemas_topic(
@@ -201,10 +187,7 @@ async def read_state(cluster: Cluster) -> State:
     """Replay the topic, if it exists, without becoming its writer. Raises ClientError."""
     state = State()
     if await cluster.has_topic(SCHEMAS_TOPIC):
-        end = (await offsets_for(cluster, {_PARTITION: END}))[_PARTITION]
-        reader = Reader(cluster, {_PARTITION: 0}, reset_to=BEGINNING)
-        while reader.positions[_PARTITION] < end:
-            _replay(state, await reader.read(0.1))
+        await Replay(state).catch_up(cluster)
     return state
 
 
@@ -214,20 +197,6 @@ def stored_form(record: Record, writer: str | None = None) -> GivenRecord:
     content = None if value is None else compact_json(value).encode()
     headers: list[tuple[str, bytes | None]] = [("writer", writer.encode())] if writer else []
     return GivenRecord(compact_json(key).encode(), content, headers, None, 0)
-
-
-def _replay(state: State, batches: Iterable[Iterable[ConsumedRecord]]) -> None:
-    for record in chain.from_iterable(batches):
-        try:
-            key, value = json.loads(record.key or b""), json.loads(record.value or b"null")
-            writer = dict(record.headers).get("writer")
-            is_fenced = writer is not None and state.writer not in (None, writer.decode())
-            if not is_fenced or key["keytype"] == "NOOP":
-                state.replay(key, value, record.timestamp_ms)
-        except REPLAY_ERRORS as error:
-            logger.warning(
-                "Skipping the record at offset %d of %s: %s", record.offset, SCHEMAS_TOPIC, error
-            )
 
 
 async def _check_topic(cluster: Cluster) -> None:

@@ -9,7 +9,7 @@ import pytest
 from kbroker import testing
 from kbroker.services.registry.decoding import Decoder
 from kbroker.services.registry.schema import Schema
-from kbroker.services.registry.state import Version
+from kbroker.services.registry.state import Version, writer_record
 from tests.kbroker.services.registry.clients import Http, record, reference
 from tests.kbroker.services.registry.costly import array, branches, varint
 
@@ -24,6 +24,25 @@ def shared():
 def api(shared):
     shared.reset()
     return Http(shared.registry_url)
+
+
+def written_by(writer, stored):
+    key, value = map(json.dumps, stored)
+    return {"key": key, "value": value, "headers": {"writer": writer}}
+
+
+def takeover(writer):
+    return written_by(writer, writer_record(writer, {}))
+
+
+def registration(writer, subject, schema_id):
+    schema = Schema("AVRO", json.dumps(record(f"R{schema_id}")))
+    return written_by(writer, Version(subject, 1, schema_id, schema).record())
+
+
+def fill_topic(kafka, *entries):
+    kafka.create_topics(["_schemas:1:cleanup.policy=compact"])
+    kafka.produce("_schemas", entries)
 
 
 def test_concurrent_registrations_get_different_ids(api):
@@ -82,6 +101,32 @@ def test_a_late_record_in_the_schemas_topic_counts_unless_its_writer_was_fenced(
     shared.produce("_schemas", [{"key": key, "value": value, "headers": headers}])
     assert api.register("b", record("B")) == len(subjects)
     assert api("GET /subjects") == subjects
+
+
+def test_no_subject_is_skipped_if_the_topic_is_compacted_while_it_is_loaded(api, shared):
+    # The reader has fetched the first run's records before the cleaner removes the later takeovers.
+    runs = [[{"gap": 1}, registration(f"run{n}", f"s{n}", n)] for n in (2, 3)]
+    first, last = ([takeover(f"run{n}"), registration(f"run{n}", f"s{n}", n)] for n in (1, 4))
+    fill_topic(shared, *first, *runs[0], *runs[1], *last)
+    assert api("GET /subjects") == ["s1", "s2", "s3", "s4"]
+
+
+@pytest.mark.parametrize("between", [[], [{"gap": 1}]])
+def test_the_late_records_of_a_replaced_writer_stay_void_after_compaction(api, shared, between):
+    level = {"keytype": "CONFIG", "subject": None, "magic": 0}, {"compatibilityLevel": "NONE"}
+    late = registration("old", "a", 2), registration("old", "late", 3), written_by("old", level)
+    fill_topic(shared, takeover("new"), registration("new", "a", 1), *between, *late)
+    for _ in range(2):
+        assert (api("GET /subjects"), api("GET /subjects/a/versions/1")["id"]) == (["a"], 1)
+        assert api("GET /config") == {"compatibilityLevel": "BACKWARD"}
+        shared.compact("_schemas")
+        shared.restore(shared.snapshot())
+
+
+def test_a_late_record_before_a_later_takeover_is_void_if_no_offset_is_missing(api, shared):
+    late = registration("old", "a", 2), registration("old", "b", 3)
+    fill_topic(shared, takeover("new"), *late, takeover("newer"), registration("newer", "b", 1))
+    assert (api("GET /subjects"), api("GET /subjects/b/versions/1")["id"]) == (["b"], 1)
 
 
 def test_the_registry_refuses_a_schemas_topic_that_is_not_compacted(api, shared):
