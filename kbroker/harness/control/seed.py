@@ -58,9 +58,10 @@ if TYPE_CHECKING:
     from .messages import Fields
     from .seed_registrations import SchemaLine
 
-    # It gets a client, and `Hub.spread_metadata`.
+    # It gets a client, `Hub.spread_metadata`, and the topics whose records are to be written.
     PlantSchemas: TypeAlias = Callable[
-        [Cluster, Callable[[], Awaitable[None]]], Awaitable[dict[str, list[Entry]] | None]
+        [Cluster, Callable[[], Awaitable[None]], list[str]],
+        Awaitable[dict[str, list[Entry]] | None],
     ]
 
 _DEFAULT_FIELDS: Final = (

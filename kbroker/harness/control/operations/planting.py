@@ -10,17 +10,22 @@ from kbroker.client.cluster import Cluster, TopicPartition
 from kbroker.client.records.reading import BEGINNING, END, offsets_for
 from kbroker.common.clock import SystemClock
 from kbroker.harness.control.hub import Hub
-from kbroker.harness.control.seed import Extent
+from kbroker.harness.control.seed import Extent, Seed
 from kbroker.wire.codes import ConfigOperation, ConfigSource, ResourceType
 
 from .records import partitions_of
 from .topics import create_all
-from .writing import write_entries
+from .writing import offsets_needed, write_entries
 
 _COARSE_RETENTIONS: Final = ("log.retention.hours", "log.retention.minutes")
 _EXPIRED: Final = (
     "The records of topic %r have expired or were deleted, and it is not seeded again. To seed it, "
     'delete the topic. To keep its records, give it "configs": {"retention.ms": -1} in the seed.'
+)
+_INCOMPLETE: Final = (
+    "The seed is incomplete: topic %r has only %s of the %s offsets that the seed fills. An "
+    "earlier start failed or was interrupted, or the seed has grown since. To seed it, delete the "
+    "topic and start again. That also deletes the records that clients have written to it."
 )
 _SKIPPED: Final = (
     "The seed's records were not written to the topics that already have records: %s. If you have "
@@ -33,7 +38,8 @@ logger = logging.getLogger("kbroker.seed")
 async def plant_seed(hub: Hub) -> None:
     """Create the topics of the seed (the file of initial records), and write its records.
 
-    A topic that has ever been written to gets no records, and is named in a warning.
+    A topic that has ever been written to gets no records, and is named in a warning. The
+    end offsets tell whether an earlier start wrote only a part of them.
     """
     seed = hub.seed
     if not seed.topics and seed.plant_schemas is None:
@@ -42,24 +48,34 @@ async def plant_seed(hub: Hub) -> None:
         await create_all(hub, seed.topics)
     counts = {each.name: each.partitions for each in reversed(seed.topics)}
     async with hub.client() as cluster:
-        plant = seed.plant_schemas
-        renumbered = None if plant is None else await plant(cluster, hub.spread_metadata)
-        records = renumbered or seed.records
-        skipped = []
-        for topic in {**records, **seed.extents}:
-            ends = await _offsets(cluster, topic, END)
-            if any(ends.values()):
-                if ends == await _offsets(cluster, topic, BEGINNING):
-                    logger.warning(_EXPIRED, topic)
-                elif topic in records:
-                    skipped.append(topic)
-                continue
+        unwritten = await _unwritten_topics(cluster, seed)
+        records = seed.records
+        if (plant := seed.plant_schemas) is not None:
+            wanted = [each for each in unwritten if each in records]
+            records = await plant(cluster, hub.spread_metadata, wanted) or records
+        for topic in unwritten:
             if (extent := seed.extents.get(topic)) is not None:
                 await _fit(hub, cluster, topic, extent, may_grow=counts[topic] is None)
             if topic in records:
                 await write_entries(hub, cluster, topic, records[topic])
+
+
+async def _unwritten_topics(cluster: Cluster, seed: Seed) -> list[str]:
+    """List the topics of the seed's records that were never written to, and warn of the others."""
+    unwritten, skipped = [], []
+    for topic in {**seed.records, **seed.extents}:
+        ends = await _offsets(cluster, topic, END)
+        if not (count := sum(ends.values())):
+            unwritten.append(topic)
+        elif count < (needed := offsets_needed(seed.records.get(topic, ()), len(ends))):
+            logger.warning(_INCOMPLETE, topic, f"{count:,}", f"{needed:,}")
+        elif ends == await _offsets(cluster, topic, BEGINNING):
+            logger.warning(_EXPIRED, topic)
+        elif topic in seed.records:
+            skipped.append(topic)
     if skipped:
         logger.warning(_SKIPPED, ", ".join(skipped))
+    return unwritten
 
 
 async def _offsets(cluster: Cluster, topic: str, timestamp: int) -> dict[TopicPartition, int]:

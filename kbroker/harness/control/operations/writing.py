@@ -57,6 +57,21 @@ async def write_entries(
             await _write_transaction(cluster, topic, transaction)
 
 
+def offsets_needed(entries: Iterable[Entry], partition_count: int) -> int:
+    """Return the least number of offsets that `write_entries` takes in all partitions together."""
+    count = 0
+    for each in entries:
+        if isinstance(each, Batch):
+            count += sum(b.skipped + b.offset_count for b in _by_partition(each, partition_count))
+        elif isinstance(each, Transaction):
+            placed = [r for r in each.records if r.partition is not None or r.key is not None]
+            markers = len(list(_by_partition(Batch(placed), partition_count)))
+            count += len(each.records) + markers
+        else:
+            count += each.offsets if isinstance(each, Gap) else 1
+    return count
+
+
 async def _write_batches(
     hub: Hub, cluster: Cluster, topic: str, batches: Iterable[Batch], partition_count: int
 ) -> None:

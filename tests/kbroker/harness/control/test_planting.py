@@ -91,6 +91,32 @@ def test_a_restart_names_the_topics_whose_records_are_not_written(tmp_path, capl
     assert "already have records: a, b. " in line
 
 
+TOO_LARGE = {"value": "v" * 2000}
+
+
+@pytest.mark.parametrize(
+    ("first", "last", "amounts"),
+    [
+        ({"transaction": "commit", "records": [{"value": "v"}]}, TOO_LARGE, "2 of the 3"),
+        ({"gap": 5}, {"transaction": "commit", "records": [TOO_LARGE]}, "6 of the 7"),
+        ({"batch": [{"value": "v"}], "skipped": 3, "removed_last": 2}, TOO_LARGE, "6 of the 7"),
+    ],
+)
+def test_the_start_after_a_failed_seed_says_that_it_is_incomplete(
+    tmp_path, caplog, first, last, amounts
+):
+    lines = [{"topic": "whole"} | first, {"topic": "t", "configs": {"max.message.bytes": 1000}}]
+    seed = write_seed(tmp_path, *lines, {"topic": "t"} | first, {"topic": "t"} | last)
+    options = {"seed": seed, "settings": {"log.dirs": tmp_path / "data"}, "in_process": True}
+    with pytest.raises(BrokerFailed), broker(**options):
+        pass
+    with broker(**options):
+        pass
+    (line,) = (each for each in caplog.messages if "incomplete" in each)
+    assert line.startswith(f"The seed is incomplete: topic 't' has only {amounts} offsets")
+    assert "already have records: whole. " in caplog.text
+
+
 @pytest.mark.parametrize(
     ("options", "count"),
     [({}, 3), ({"topics": ["orders"]}, 3), ({"settings": {"num.partitions": 5}}, 5)],

@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 import sys
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from decimal import Decimal
 
@@ -248,6 +249,76 @@ def test_a_changed_seed_uses_the_ids_of_a_registry_that_has_data(tmp_path):
         line = json.loads(subprocess.check_output(command, timeout=TIMEOUT_S))
     assert (line["key_schema_id"], line["key"]) == (3, '{"name":"k"}')
     assert (line["value_schema_id"], line["value"]) == (1, '{"a":1}')
+
+
+TWO_VERSIONS = [
+    NUMBER | {"compatibility": "FULL"},
+    NUMBER | {"schema": record(a="int", b=("int", 2))},
+    {"topic": "t", "value": {"a": 1}},
+]
+
+
+@contextmanager
+def restarted(tmp_path, lines):
+    """Start a broker on the data of the last one, and yield it with a client of its registry."""
+    options = {"seed": write_seed(tmp_path, lines), "settings": {"log.dirs": tmp_path / "data"}}
+    with testing.broker(registry=True, in_process=True, **options) as kafka:
+        yield kafka, Http(kafka.registry_url)
+
+
+@pytest.mark.parametrize(
+    ("deleted", "versions"),
+    [(["/versions/2"], [1]), (["/versions/2", "/versions/2?permanent=true"], [1]), ([""], 40401)],
+)
+def test_a_restart_with_the_seed_leaves_deletions_and_settings(tmp_path, caplog, deleted, versions):
+    with restarted(tmp_path, TWO_VERSIONS) as (kafka, api):
+        for each in deleted:
+            api(f"DELETE /subjects/t-value{each}")
+        api("PUT /config/t-value", compatibility="NONE")
+        api("PUT /mode", mode="READONLY")
+        kafka.compact("_schemas")
+    with restarted(tmp_path, TWO_VERSIONS) as (_, api):
+        assert api("GET /subjects/t-value/versions") == versions
+        assert api("GET /config/t-value") == {"compatibilityLevel": "NONE"}
+    assert "differ from the seed, and were left as they are: t-value." in caplog.text
+
+
+def test_a_seed_leaves_a_subject_that_it_has_no_note_of_as_it_is(tmp_path):
+    with restarted(tmp_path, []) as (_, api):  # the state that releases up to 0.23.0 leave
+        for each in TWO_VERSIONS[:2]:
+            api.register("t-value", each["schema"])
+        api("DELETE /subjects/t-value/versions/2")
+        api("PUT /config/t-value", compatibility="NONE")
+    with restarted(tmp_path, TWO_VERSIONS) as (kafka, api):
+        assert api("GET /subjects/t-value/versions") == [1]
+        assert api("GET /config/t-value") == {"compatibilityLevel": "NONE"}
+        assert decoded(kafka, "t") == [{"a": 1, "b": 2}]
+
+
+def test_a_restart_applies_only_what_was_edited_in_the_seed(tmp_path, caplog):
+    with restarted(tmp_path, TWO_VERSIONS[:1]) as (_, api):
+        api("PUT /config/t-value", compatibility="NONE")
+    edited = TWO_VERSIONS[0] | {"schema": '"string"'}
+    with restarted(tmp_path, [edited]) as (_, api):
+        assert api("GET /subjects/t-value/versions") == [1, 2]
+        assert api("GET /config/t-value") == {"compatibilityLevel": "NONE"}
+    caplog.clear()
+    with restarted(tmp_path, [edited | {"compatibility": "forward"}]) as (_, api):
+        assert api("GET /subjects/t-value/versions") == [1, 2]
+        assert api("GET /config/t-value") == {"compatibilityLevel": "FORWARD"}
+    assert "differ from the seed" not in caplog.text
+
+
+def test_new_records_are_refused_if_their_version_was_deleted_permanently(tmp_path):
+    with restarted(tmp_path, TWO_VERSIONS[:2]) as (_, api):
+        api("DELETE /subjects/t-value/versions/2")
+        api("DELETE /subjects/t-value/versions/2?permanent=true")
+        api.register("t-value", record(a="int", c=("int", 3)))  # it gets the number 2 again
+    with (
+        pytest.raises(testing.BrokerFailed, match=r"line 3.* version 2 .* deleted permanently"),
+        restarted(tmp_path, TWO_VERSIONS),
+    ):
+        pass
 
 
 @pytest.mark.full
