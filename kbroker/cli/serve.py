@@ -25,6 +25,7 @@ from kbroker.cli.shared.options.configuration import add_configuration, configur
 from kbroker.cli.shared.streams.standard_streams import OutputError
 from kbroker.common.inputs import UserError, address_text, parse_address
 from kbroker.local.cluster.layout import HOST, listener, with_default_listener
+from kbroker.local.data_directories import check_broker_directory
 from kbroker.local.interpreter import NODE_VARIABLE
 from kbroker.local.preparation import broker_process
 from kbroker.local.settings import broker_settings
@@ -152,6 +153,8 @@ def _main_directory(settings: BrokerSettings) -> str | None:
     """
     try:
         paths = log_paths(settings.config, settings.data_dir)
+        for each in () if paths is None else (paths.metadata, *paths.directories):
+            check_broker_directory(each)
         if paths is not None and os.path.isdir(paths.metadata):
             check_contents(OsDisk(), paths.metadata)
             check_release(OsDisk(), [paths.metadata], settings.config.release)

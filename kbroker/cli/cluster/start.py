@@ -26,6 +26,7 @@ from kbroker.cli.shared.options.secure import add_secure, print_login_hint, secu
 from kbroker.cli.shared.streams.standard_streams import OutputError
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.local.cluster.files import check_release_of_nodes
+from kbroker.local.data_directories import check_cluster_directory
 from kbroker.local.variables.environment import cluster_id_from
 from kbroker.system.processes import STOP_SIGNALS, accept_stop_requests, hang_up_signals
 
@@ -71,7 +72,8 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.release is not None:
         settings["kbroker.release"] = arguments.release
     if arguments.data is not None:
-        check_release_of_nodes(arguments.data, settings)  # before our log and pid file go there
+        check_cluster_directory(arguments.data)  # before our log and pid file go there
+        check_release_of_nodes(arguments.data, settings)
     settings |= secure_setting(arguments)
     settings |= shape.keys(settings)
     print_login_hint(settings)
