@@ -27,7 +27,7 @@ import signal
 import sys
 import time
 from collections import Counter
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import TYPE_CHECKING, Self, TypeVar
@@ -37,7 +37,8 @@ from kbroker.common.releases.release import DEFAULT, NAMES
 from .checks.audit import table, uncompared
 from .checks.broker_rights import allow_cluster_action, checking_denials, with_authorizer
 from .checks.model import Model, Violation
-from .faults.features import AUTHORIZER, RANDOM_TURNS, features_of
+from .faults.age import aged_settings, high_producer_epochs
+from .faults.features import AGE, AUTHORIZER, RANDOM_TURNS, features_of
 from .simulator.cluster import simulate
 from .simulator.trace import Trace
 
@@ -156,12 +157,15 @@ def run(storm: Storm, trace: Trace | None = None, counts: Counts | None = None) 
 
     def settings_of(node_id: int) -> dict[str, str]:
         settings = {**storm.settings_of(node_id), "kbroker.release": storm.release}
+        if AGE in storm.features:
+            settings |= aged_settings(storm.seed)
         if AUTHORIZER in storm.features:
             return with_authorizer(settings, f"node{node_id}")
         return settings
 
-    with _log_in(trace) as log:
-        model = Model(log.remark, counts)
+    epochs = high_producer_epochs(storm.seed) if AGE in storm.features else nullcontext()
+    with _log_in(trace) as log, epochs:
+        model = Model(log.remark, counts, settings_of(1))
         simulate(
             story,
             nodes=storm.nodes,

@@ -6,8 +6,8 @@ from .faults.features import FULL_DISK, RANDOM_TURNS
 from .storms.long_storm import LongStorm
 
 
-def test_a_hundred_seeds_draw_every_combination_of_features() -> None:
-    drawn = {LongStorm(seed).with_drawn_features().features for seed in range(1, 101)}
+def test_the_seeds_draw_every_combination_of_features() -> None:
+    drawn = {LongStorm(seed).with_drawn_features().features for seed in range(1, 1001)}
     assert len(drawn) == 2 ** len((*LongStorm(1).possible_features, RANDOM_TURNS))
 
 

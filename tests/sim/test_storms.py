@@ -131,7 +131,10 @@ KEPT = {
     "nobody restarted a voter that a full disk had ended, while others waited for it": replace(
         QuorumStorm.of(1891354779), release="3.9"
     ),
-    "the model took an offline leader's log for empty": LongStorm(121004).with_drawn_features(),
+    "the model took an offline leader's log for empty": LongStorm(
+        121004,
+        features=(COMPACTED_TRANSACTIONS, FULL_DISK, RANDOM_TURNS),
+    ),
     "an operator deleted a replica that a reassignment had removed": LongStorm(1174951445),
     "a power loss undid a truncation, and brought back the records of an older epoch": LongStorm(
         34, features=(FULL_DISK,)

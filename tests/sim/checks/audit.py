@@ -51,6 +51,9 @@ OF_RECORDS = expected(
     kinds=("ordinary",),
 ) | expected("a created topic is listed")
 OF_AUTHORIZER = expected("a broker needs only ClusterAction")
+OF_FEATURES = expected("idle offsets, producers and transactional ids expire") | expected(
+    "a committed record is removed only for a reason", kinds=("internal",)
+)
 OF_TRANSACTIONS = expected(
     "a new producer gets a higher epoch",
     "a fenced producer is refused",

@@ -15,7 +15,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
-from tests.sim.simulator.cluster import DATA
+from tests.sim.simulator.cluster import DATA, DAY_MS
 
 from .elections import Elections
 from .losses import LASTING, Cause, Limit, Replica, check_warned, destroy, serves, span
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from .model import Model
     from .stored import Record
 
-RUN_MS_MAX = 86_400_000  # no clock of a simulation advances so far
+RUN_MS_MAX = DAY_MS  # no clock advances so far while clients work
 
 
 class History:
@@ -49,10 +49,10 @@ class History:
         self.ever_flipped: set[Record] = set()  # batches in which a fault has flipped a bit
         self.has_lost = False  # clients may miss a committed record, within a `Limit`
         self.start_offset = self.end_offset = 0
-        config = self.config = partition.log.config
-        # The segments of internal topics are too large for a simulation to compact them.
+        config = self.config = model.configs.first(partition.topic, partition.log.config)
+        # The segments of internal topics are so large that only their age can finish them.
         is_internal = partition.topic.startswith("__")
-        self.is_compacted = config.compacts and not is_internal
+        self.is_compacted = config.compacts and (not is_internal or config.segment_ms < RUN_MS_MAX)
         has_retention = config.deletes and (
             config.retention_bytes >= 0 or 0 <= config.retention_ms < RUN_MS_MAX
         )
@@ -165,6 +165,8 @@ class History:
             self.ever_destroyed |= misjudged
             replica.destroyed.update(dict.fromkeys(misjudged, Cause.LOST_MARKER))
             gone -= misjudged
+        if self.is_compacted:
+            self.needed -= {each for each in gone if self._is_past_its_horizon(replica, each)}
         if gone:
             self.count("a committed record is removed only for a reason", len(gone))
         if (lost := gone & self.needed) and not replica.is_discarded:
@@ -172,6 +174,12 @@ class History:
                 f"{replica} has removed {span(lost)}, all committed, of {self.name} "
                 f"({self.model.kinds[self.where[0]]})"
             )
+
+    def _is_past_its_horizon(self, replica: Replica, record: Record) -> bool:
+        """Return whether a record is a tombstone or a marker that compaction need not keep."""
+        age_ms = replica.node.clock.latest_ms() - record.timestamp
+        is_kept_for_a_time = record.is_marker or record.value is None
+        return is_kept_for_a_time and age_ms > self.config.delete_retention_ms
 
     def rewind(self, epoch: int, end_offset: int) -> None:
         """Forget the committed records that the leader of `epoch` has lost with its end."""
@@ -258,7 +266,6 @@ class History:
         self.start_offset = min(start_offset, self.end_offset)
 
     def _have_expired(self, replica: Replica, records: set[Record], start_offset: int) -> bool:
-        config = self.config
         left_bytes = sum(size for base, size in replica.files.sizes.items() if base >= start_offset)
         # The records of a gap go with the segment before it, whatever their age.
         timestamps = [
@@ -266,9 +273,11 @@ class History:
             for each in records
             if each in replica.files.records or replica.destroyed.get(each) is Cause.OLDEST_SEGMENTS
         ]
-        age_ms = replica.node.clock.wall_ms() - max(timestamps, default=0)
-        return config.deletes and (
+        age_ms = replica.node.clock.latest_ms() - max(timestamps, default=0)
+        return any(
             0 <= config.retention_bytes <= left_bytes or 0 <= config.retention_ms < age_ms
+            for config in self.model.configs.on(replica.node, self.where[0])
+            if config.deletes
         )
 
     def _is_void(self, record: Record) -> bool:

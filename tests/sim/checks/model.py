@@ -14,6 +14,8 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from .configs import Configs
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
@@ -37,10 +39,16 @@ class _Partition:
 
 
 class Model:
-    """The model of one run. `remark` receives notes for the trace."""
+    """The model of one run. `remark` receives notes for the trace. `settings` are the brokers'."""
 
-    def __init__(self, remark: Callable[[str], object], counts: Counts | None = None) -> None:
+    def __init__(
+        self,
+        remark: Callable[[str], object],
+        counts: Counts | None = None,
+        settings: Mapping[str, str] | None = None,
+    ) -> None:
         self.remark = remark
+        self.configs = Configs(settings)
         self._partitions: dict[Where, _Partition] = {}
         self._committed: dict[tuple[str, Where], int] = {}
         self._owners: dict[tuple[str, int, Where], str] = {}

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from tests.sim.simulator.process import Process
 
 LOOK_S = 0.1
+OFFSET_MAX = 2**63 - 1
 LOG = f"{DATA}/__cluster_metadata-0"
 
 
@@ -69,6 +70,11 @@ class Quorum:
                 if leader != node.name:
                     raise Violation(f"{leader} and {node.name} lead the quorum in {raft.epoch}")
             self._compare(node, image.offset + 1)
+
+    def compare_to_the_end(self) -> None:
+        """Compare the uncommitted records too. Call it when all logs end in the same epoch."""
+        for node in self._cluster.nodes:
+            self._compare(node, OFFSET_MAX)
 
     def _compare(self, node: Node, end: int) -> None:
         """Compare a node's committed log up to `end` with those of the other nodes."""

@@ -122,6 +122,7 @@ class Replicas(Observer):
         except Violation as violation:
             self._violation = self._violation or violation
         if only is None:
+            self._model.configs.look(self._cluster.nodes, self._cluster.world.now_s)
             for node in [each for each in self._starting if each.is_ready]:
                 del self._starting[node]
                 for history, replica in self._on(node):
@@ -209,7 +210,7 @@ class Replicas(Observer):
         if found is None or (partition := found[1].partition) is None or partition.removed:
             return
         self._model.count("a segment stays within segment.bytes", partition.topic)
-        segment_bytes = partition.log.config.segment_bytes
+        segment_bytes = max(x.segment_bytes for x in self._model.configs.on(node, partition.topic))
         if position + size > segment_bytes:
             self._violation = self._violation or Violation(
                 f"{node.name} grows {path} from {position} to {position + size} bytes, "

@@ -8,7 +8,7 @@ from __future__ import annotations
 from contextlib import aclosing, asynccontextmanager
 from itertools import count, permutations
 from math import inf
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import trio
 
@@ -22,8 +22,10 @@ from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage.record import any_format
 from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchResponse
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsResponse,
@@ -48,6 +50,7 @@ if TYPE_CHECKING:
 ANSWER_S = 10.0  # the request timeout
 AGAIN_S = 0.1
 FETCH = 12
+GROUP_KEY, TRANSACTION_KEY = 0, 1
 
 
 class TryAgain(Exception):
@@ -61,8 +64,11 @@ class OutOfRange(Violation):
 class Context:
     """The cluster, the model and the leader epochs that all clients share."""
 
-    def __init__(self, cluster: SimCluster, model: Model, finish: trio.Event) -> None:
+    def __init__(
+        self, cluster: SimCluster, model: Model, finish: trio.Event, features: tuple[str, ...] = ()
+    ) -> None:
         self.cluster = cluster
+        self.features = features
         self.release = RELEASES[cluster.node(1).settings.get("kbroker.release", DEFAULT.name)]
         self.model = model
         self.finish = finish
@@ -149,6 +155,17 @@ class Context:
         self._epochs[where] = partition.leader_epoch
         return addresses[asked]
 
+    @asynccontextmanager
+    async def coordinator(self, key: str, key_type: int = GROUP_KEY) -> AsyncIterator[Caller]:
+        """Connect to the coordinator of a group or a transactional id. Raises one of MAY_PASS."""
+        request = FindCoordinatorRequest(key_type=key_type, coordinator_keys=[key])
+        async with self.any_node() as caller:
+            (found,) = (await call(caller, request, 4)).coordinators
+        if found.error_code:
+            raise TryAgain
+        async with self.caller(found.host, found.port or PORT) as caller:
+            yield caller
+
     def any_node(self) -> AbstractAsyncContextManager[Caller]:
         """Connect to one of the nodes. Raises ConnectionEnded."""
         return self.caller(self.cluster.node(self._node_ids()[0]).name, PORT)
@@ -166,6 +183,12 @@ class Context:
 
 
 MAY_PASS = (TryAgain, ConnectionEnded, trio.TooSlowError)
+
+
+async def call(node: Caller, request: Any, version: int | None = None) -> Any:
+    """Return the response to a request. Raises one of MAY_PASS."""
+    with trio.fail_after(ANSWER_S):
+        return await node.call(request, API_TABLE[request.API_KEY].response, version)
 
 
 async def new_producer(broker: Caller) -> tuple[int, int]:

@@ -62,7 +62,6 @@ class Client:
         replicas: Replicas,
         topic: str,
         policy: str,
-        features: tuple[str, ...],
     ) -> None:
         self._context = context
         self._replicas = replicas
@@ -72,7 +71,7 @@ class Client:
         if policy == "delete":
             self._is_transactional = rng.random() < 0.5
         else:
-            self._is_transactional = COMPACTED_TRANSACTIONS in features
+            self._is_transactional = COMPACTED_TRANSACTIONS in context.features
         self._numbers = count()
         self._producer: tuple[int, int] | None = None
         self._sequence = 0

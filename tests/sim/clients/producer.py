@@ -28,6 +28,8 @@ from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
 from tests.sim.checks.model import Violation
+from tests.sim.faults.age import SEQUENCES
+from tests.sim.faults.features import AGE
 from tests.sim.simulator.broker import ConnectionEnded
 from tests.sim.simulator.cluster import BEGAN_MS
 
@@ -87,7 +89,7 @@ class Producer:
         self._rng = rng
         self._pause_s = pause_s
         self._id = self._epoch = -1
-        self._sequence = 0
+        self._sequence = SEQUENCES - rng.randint(1, 30) if AGE in context.features else 0
         self._batch_count = self._value_count = 0
         self._newest_sent = -1  # the number of a batch
         self._pending: list[_Batch] = []  # oldest first
@@ -179,7 +181,7 @@ class Producer:
 
     def _give_sequence(self, batch: _Batch) -> None:
         batch.sequence = self._sequence
-        self._sequence += len(batch.values)
+        self._sequence = (self._sequence + len(batch.values)) % SEQUENCES
 
     def _request(self, batch: _Batch) -> ProduceRequest:
         records = build_batch(

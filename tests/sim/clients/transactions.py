@@ -7,7 +7,7 @@ its transaction has timed out, and then tries to continue.
 
 from __future__ import annotations
 
-from contextlib import asynccontextmanager, suppress
+from contextlib import suppress
 from enum import Enum
 from typing import TYPE_CHECKING, TypeVar
 
@@ -30,7 +30,6 @@ from kbroker.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTopic,
 )
 from kbroker.wire.messages.end_txn import EndTxnRequest, EndTxnResponse
-from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.produce import (
     ProduceResponse,
@@ -44,12 +43,12 @@ from kbroker.wire.messages.txn_offset_commit import (
 from tests.kit.reading import next_batches
 from tests.sim.checks.model import Violation
 from tests.sim.checks.stored import segments_of
-from tests.sim.simulator.cluster import BEGAN_MS, PORT
+from tests.sim.simulator.cluster import BEGAN_MS
 
-from .common import AGAIN_S, ANSWER_S, MAY_PASS, TryAgain
+from .common import AGAIN_S, ANSWER_S, GROUP_KEY, MAY_PASS, TRANSACTION_KEY, TryAgain
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Awaitable, Callable
+    from collections.abc import Awaitable, Callable
 
     from tests.sim.checks.model import Where
     from tests.sim.simulator.broker import Caller
@@ -58,7 +57,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-GROUP_KEY, TRANSACTION_KEY = 0, 1
 SHORT_TIMEOUT_MS, LONG_TIMEOUT_MS = 1000, 30_000
 DAWDLE_S = (0.9, 2.0)  # about as long as the coordinator needs to notice a short timeout
 
@@ -279,29 +277,16 @@ class Transactor:
         key_type: int,
     ) -> T:
         """Send a request to the coordinator, and retry on retriable errors. Raises Refused."""
+        key = self._name if key_type == TRANSACTION_KEY else self._group
         while True:
             try:
-                async with self._coordinator(key_type) as coordinator:
+                async with self._context.coordinator(key, key_type) as coordinator:
                     with trio.fail_after(ANSWER_S):
                         answer = await ask(coordinator)
                 self._check(code(answer))
                 return answer
             except MAY_PASS:
                 await self._context.pause(AGAIN_S)
-
-    @asynccontextmanager
-    async def _coordinator(self, key_type: int) -> AsyncIterator[Caller]:
-        """Connect to the transaction or group coordinator. Raises TryAgain or ConnectionEnded."""
-        key = self._name if key_type == TRANSACTION_KEY else self._group
-        request = FindCoordinatorRequest(key_type=key_type, coordinator_keys=[key])
-        async with self._context.any_node() as caller:
-            with trio.fail_after(ANSWER_S):
-                found = await caller.call(request, FindCoordinatorResponse, 4)
-        coordinator = found.coordinators[0]
-        if coordinator.error_code:
-            raise TryAgain
-        async with self._context.caller(coordinator.host, coordinator.port or PORT) as caller:
-            yield caller
 
     def _check(self, code: int) -> None:
         if not code:

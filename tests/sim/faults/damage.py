@@ -130,9 +130,7 @@ class Damages:
         if node.errors and originals and not node.is_excused(node.errors[-1]):
             error = node.errors.pop()
             self._model.count("a refused start names the file")
-            if not any(
-                path.rpartition("/")[2].rpartition("-")[2] in repr(error) for path in originals
-            ):
+            if not any(_name_of(path) in repr(error) for path in originals):
                 raise Violation(
                     f"{node.name} refuses {sorted(originals)} with {error!r}"
                 ) from error
@@ -164,6 +162,12 @@ class Damages:
             for path, content in self._originals.get(node, {}).items()
             if path in files and files[path] == self._damaged[node, path]
         }
+
+
+def _name_of(path: str) -> str:
+    """Return the part of a path that an error must show. A missing snapshot's epoch is unknown."""
+    first, _, last = path.rpartition("/")[2].rpartition("-")
+    return f"{first}-" if first.isdigit() else last
 
 
 def _put(node: Node, changes: dict[str, bytes | None]) -> None:

@@ -20,6 +20,8 @@ STORM_S = 10.0
 # Matches a value or a topic record that a client wrote. A checksum detects a flipped bit in it.
 VALUE = re.compile(rb"[pc]\d:\d|\x01\x02\x00.t\d+")
 SLOW_SYNC_S = (0.01, 1.0)
+# Two nodes then differ by less than the day for which producers and tombstones are kept.
+JUMP_MS = 5 * 3_600_000
 
 
 @dataclass(frozen=True)
@@ -141,6 +143,9 @@ async def befall(cluster: SimCluster, fault: Fault) -> None:
             network.slow(there, here, rng.uniform(0.01, 2))
         case "skew":
             node.clock.skew_ms += rng.randint(-600_000, 600_000)
+        case "clock jump":
+            jump_ms = rng.choice((-JUMP_MS, JUMP_MS))
+            node.clock.jump(jump_ms)
         case "full disk":
             node.disk.capacity = node.disk.used() + rng.randrange(5000)
         case "slow disk":
@@ -163,6 +168,8 @@ async def befall(cluster: SimCluster, fault: Fault) -> None:
             node.resume()
         case "cut" | "cut from" | "cut to" | "slow":
             network.heal()
+        case "clock jump":
+            node.clock.jump(-jump_ms)
         case "full disk":
             node.disk.capacity = None
             # Other faults wait for the starts of their nodes, which may need this one's vote.

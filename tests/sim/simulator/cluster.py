@@ -66,6 +66,7 @@ CLUSTER = "simulated"
 PORT = 9092
 HERE = "client"
 BEGAN_MS = 1_700_000_000_000  # the wall clock time at which the simulation starts
+DAY_MS = 86_400_000
 SYNC_S = (0.0002, 0.004)
 CALL_S = (0.000002, 0.00002)
 LIMIT_S = 3600.0
@@ -175,6 +176,15 @@ class NodeClock:
     def __init__(self, world: World) -> None:
         self.skew_ms = 0
         self._world = world
+        self._left_ms = 0  # the latest time from which it has jumped
+
+    def jump(self, by_ms: int) -> None:
+        self._left_ms = self.latest_ms()
+        self.skew_ms += by_ms
+
+    def latest_ms(self) -> int:
+        """Return the latest time that the clock has shown, before a jump or now."""
+        return max(self._left_ms, self.wall_ms())
 
     def wall_ms(self) -> int:
         return BEGAN_MS + self.skew_ms + int(self._world.now_s * 1000)

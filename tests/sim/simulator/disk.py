@@ -423,7 +423,15 @@ class PosixDisk:
         return found
 
     def put(self, path: str, content: bytes | None) -> None:
-        """Durably replace a file, or remove a file or directory if `content` is None."""
+        """Durably replace a file, or remove a file or directory if `content` is None.
+
+        A new file's directory is created if it is missing.
+        """
+        directory = path.rpartition("/")[0]
+        if content is not None and self._find(directory) is None:
+            parent, name = self._parent(directory)
+            parent.link(name, _Directory())
+            parent.sync()
         parent, name = self._parent(path)
         if content is None:
             parent.unlink(name)

@@ -18,10 +18,11 @@ from kbroker.wire.messages.create_topics import CreatableReplicaAssignment, Crea
 from tests.sim.checks import audit
 from tests.sim.clients.common import Context
 from tests.sim.clients.producer import Producer
-from tests.sim.faults.aimed import CONTROLLER, Moments, aimed_faults_of, strike
+from tests.sim.faults.aimed import CONTROLLER, MOMENTS, Moments, aimed_faults_of, strike
+from tests.sim.faults.drawn import STORM_S, befall
 from tests.sim.faults.features import AUTHORIZER
 
-from .record_storm import PARTITIONS, TRANSFERS, RecordStorm
+from .record_storm import OF_A_CLUSTER, PARTITIONS, TRANSFERS, RecordStorm
 
 if TYPE_CHECKING:
     from tests.sim.checks.audit import Expected
@@ -40,15 +41,18 @@ class AimedStorm(RecordStorm):
     clients: tuple[str, ...] = ("transactions", "lone commits")
 
     def _own_faults(self) -> tuple[Fault, ...]:
-        return tuple(aimed_faults_of(self.seed))
+        return (*aimed_faults_of(self.seed), *self.faults_of_features(STORM_S))
 
     @property
     def possible_features(self) -> tuple[str, ...]:
-        return (AUTHORIZER,)  # its plain producers write no keys, which compaction needs
+        return (
+            AUTHORIZER,
+            *OF_A_CLUSTER,
+        )  # compaction needs keys, which plain records lack
 
     @property
     def comparisons(self) -> Expected:
-        wanted = audit.OF_RECORDS | audit.OF_TRANSACTIONS | audit.OF_AUTHORIZER
+        wanted = audit.OF_RECORDS | audit.OF_TRANSACTIONS | audit.OF_AUTHORIZER | audit.OF_FEATURES
         return wanted | audit.of_replicas("ordinary", "internal")
 
     def settings_of(self, node_id: int) -> dict[str, str]:
@@ -77,7 +81,7 @@ class AimedStorm(RecordStorm):
             if rng.random() < (0.6 if topic == TRANSACTION_STATE else 0.2):
                 rng.shuffle(brokers)
             assignments.append(brokers[:count])
-        await create_on(context, topic, assignments, self.in_release(configs))
+        await create_on(context, topic, assignments, self.topic_configs(configs))
 
     async def disturb(self, context: Context, clients: trio.Nursery) -> None:
         cluster = context.cluster
@@ -90,7 +94,10 @@ class AimedStorm(RecordStorm):
         with moments.watching():
             async with trio.open_nursery() as faults:
                 for fault in self.all_faults:
-                    faults.start_soon(strike, cluster, moments, fault)
+                    if fault.kind in MOMENTS:
+                        faults.start_soon(strike, cluster, moments, fault)
+                    else:
+                        faults.start_soon(befall, cluster, fault)
 
 
 async def create_on(
@@ -102,6 +109,7 @@ async def create_on(
         CreatableReplicaAssignment(partition_index=index, broker_ids=brokers)
         for index, brokers in enumerate(assignments)
     ]
+    context.model.configs.request(topic, configs)
     async with context.client() as client:
         (created,) = (await client.ask_any(request, CreateTopicsResponse)).topics
     assert not created.error_code, created

@@ -29,10 +29,10 @@ from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 from tests.sim.checks.model import Violation
-from tests.sim.clients.common import AGAIN_S, MAY_PASS, Context, TryAgain
+from tests.sim.clients.common import AGAIN_S, MAY_PASS, Context, TryAgain, call
 from tests.sim.clients.producer import Producer
 
-from .group_storm import RETENTION, GroupContext, GroupStorm, call
+from .group_storm import RETENTION, GroupContext, GroupStorm
 
 if TYPE_CHECKING:
     from random import Random

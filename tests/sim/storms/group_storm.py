@@ -16,16 +16,15 @@ import trio
 from kbroker.client.errors import Disconnected
 from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.messages import elect_leaders
 from tests.sim.checks import audit
 from tests.sim.checks.model import Violation
 from tests.sim.checks.replicas import Replicas
-from tests.sim.clients.common import AGAIN_S, ANSWER_S, MAY_PASS, Context
+from tests.sim.clients.common import AGAIN_S, MAY_PASS, Context, call
 from tests.sim.faults.drawn import heal
 from tests.sim.simulator.broker import ConnectionEnded
 
-from .record_storm import REPLICAS, WHOLE_S, RecordStorm
+from .record_storm import OF_A_CLUSTER, REPLICAS, WHOLE_S, RecordStorm
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Iterator, Sequence
@@ -46,7 +45,7 @@ class GroupContext(Context):
     """A context whose clients leave a silent node when it is fenced, so that only brokers wait."""
 
     def __init__(self, context: Context) -> None:
-        super().__init__(context.cluster, context.model, context.finish)
+        super().__init__(context.cluster, context.model, context.finish, context.features)
         self.is_calm = False  # the random faults are over
         self._shunned: Node | None = None
         self._waiting: dict[trio.CancelScope, str | None] = {}  # with the host, if it is known
@@ -111,12 +110,13 @@ class GroupStorm(RecordStorm):
 
     @property
     def possible_features(self) -> tuple[str, ...]:
-        return ()  # share groups need more rights than ClusterAction
+        return OF_A_CLUSTER  # share groups need more rights than ClusterAction
 
     @property
     def comparisons(self) -> Expected:
         return (
             audit.OF_RECORDS
+            | audit.OF_FEATURES
             | audit.of_replicas("ordinary", "retention", "internal")
             | audit.expected("the log start moves only for a reason", kinds=("retention",))
             | audit.expected("groups go on without a silent node", *self.OF_GROUPS)
@@ -172,12 +172,6 @@ class GroupStorm(RecordStorm):
 
     async def during_silence(self, context: GroupContext) -> None:
         """Run further clients, from the moment at which a node falls silent."""
-
-
-async def call(node: Caller, request: Any, version: int | None = None) -> Any:
-    """Return the response to a request. Raises one of MAY_PASS."""
-    with trio.fail_after(ANSWER_S):
-        return await node.call(request, API_TABLE[request.API_KEY].response, version)
 
 
 async def _require(lacking: Callable[[], str], within_s: float, since: str) -> None:

@@ -26,14 +26,15 @@ from tests.sim.checks.stored import segment_names
 from tests.sim.clients.common import Context
 from tests.sim.clients.long_lived import Client
 from tests.sim.clients.topics import move_replicas
+from tests.sim.faults.age import begin_at_high_offsets
 from tests.sim.faults.aimed import CONTROLLER
 from tests.sim.faults.damage import DAMAGES, Damages
 from tests.sim.faults.drawn import SLOW_SYNC_S, Fault, befall, end_process
-from tests.sim.faults.features import AUTHORIZER, COMPACTED_TRANSACTIONS, FULL_DISK
+from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS, FULL_DISK
 from tests.sim.simulator.cluster import DATA, SYNC_S
 
 from .aimed_storm import AimedStorm, create_on
-from .record_storm import CALM_S, WHOLE_S, check_settled, until_none
+from .record_storm import CALM_S, OF_A_CLUSTER, WHOLE_S, check_settled, until_none
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -95,11 +96,11 @@ class LongStorm(AimedStorm):
 
     def _own_faults(self) -> tuple[Fault, ...]:
         full_disks = full_disks_of(self.seed) if FULL_DISK in self.features else ()
-        return (*long_faults_of(self.seed), *full_disks)
+        return (*long_faults_of(self.seed), *full_disks, *self.faults_of_features(LIFE_S))
 
     @property
     def possible_features(self) -> tuple[str, ...]:
-        return COMPACTED_TRANSACTIONS, AUTHORIZER, FULL_DISK
+        return COMPACTED_TRANSACTIONS, AUTHORIZER, FULL_DISK, *OF_A_CLUSTER
 
     @property
     def comparisons(self) -> Expected:
@@ -112,6 +113,7 @@ class LongStorm(AimedStorm):
             "a replica that has lost its end leads only as the last resort",
             kinds=kinds,
         )
+        wanted |= audit.OF_FEATURES
         wanted |= audit.OF_AUTHORIZER | audit.expected(
             "the ISR agrees on what read_committed sees",
             "a read_committed fetch gets no aborted record, and skips no other",
@@ -156,21 +158,25 @@ class LongStorm(AimedStorm):
         return settings
 
     async def happen(self, cluster: SimCluster, model: Model) -> None:
-        context = Context(cluster, model, trio.Event())
+        context = Context(cluster, model, trio.Event(), self.features)
         replicas = Replicas(cluster, model)
         life = _Life(cluster, replicas, model)
         rng = cluster.world.rng("topics")
         await cluster.ready()
         async with trio.open_nursery() as watchers:
             watchers.start_soon(replicas.watch)
+            if AGE in self.features:
+                begin_at_high_offsets(cluster, [(TOPICS[0], 0)])
+            await self.before_clients(context)
             policies = {topic: await self._create_topic(context, topic, rng) for topic in TOPICS}
             await _throttle(context, rng.choice((500, 5000, 1 << 30)))
             await until_none(lambda: replicas.missing or replicas.unopened)
-            clients = [Client(context, replicas, *each, self.features) for each in policies.items()]
+            clients = [Client(context, replicas, *each) for each in policies.items()]
             async with trio.open_nursery() as work:
                 for client in clients:
                     work.start_soon(client.write)
                     work.start_soon(client.read)
+                self.start_clients_of_features(context, work)
                 if rng.random() < 0.2:
                     moved = cluster.world.rng("moves")
                     work.start_soon(move_replicas, context, (TOPICS[0], 0), 2, moved, 15.0)
@@ -193,6 +199,7 @@ class LongStorm(AimedStorm):
             await check_settled(replicas)
             for client in clients:
                 await client.read_committed()
+            await self.after_clients(context, replicas)
             watchers.cancel_scope.cancel()
 
     async def _create_topic(self, context: Context, topic: str, rng: Random) -> str:
@@ -212,7 +219,7 @@ class LongStorm(AimedStorm):
                 config[f"{side}.replication.throttled.replicas"] = "*"
         brokers = rng.sample(BROKERS, rng.choice((1, 2, 2, 2, 3, 3)))
         context.model.remark(f"{topic} is on {brokers} with {config}")
-        await create_on(context, topic, [brokers], self.in_release(config))
+        await create_on(context, topic, [brokers], self.topic_configs(config))
         return policy
 
 

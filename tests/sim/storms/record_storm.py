@@ -8,7 +8,7 @@ Testing", 2012).
 from __future__ import annotations
 
 from dataclasses import dataclass
-from itertools import pairwise
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -17,13 +17,16 @@ import trio
 from kbroker.client.admin.topics import create_topic
 from kbroker.client.errors import ClientError
 from kbroker.common.releases.release import RELEASES
+from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tests.sim.checks import audit
 from tests.sim.checks.model import Violation
-from tests.sim.checks.quorum import LOG, Quorum
+from tests.sim.checks.quorum import Quorum
 from tests.sim.checks.replicas import Replicas
-from tests.sim.clients import table
+from tests.sim.clients import idlers, table
 from tests.sim.clients.common import (
     AGAIN_S,
+    GROUP_KEY,
+    TRANSACTION_KEY,
     Context,
     commit_alone,
     consume,
@@ -35,6 +38,7 @@ from tests.sim.clients.lulls import Lulls
 from tests.sim.clients.producer import Producer
 from tests.sim.clients.topics import change_topics, look_at_topics, move_replicas, renew_topics
 from tests.sim.clients.transactions import Transactor
+from tests.sim.faults.age import KEEPS_RECORDS, begin_at_high_offsets, clock_jumps_of
 from tests.sim.faults.drawn import (
     STORM_S,
     Fault,
@@ -46,11 +50,11 @@ from tests.sim.faults.drawn import (
     overloads_of,
     syncs,
 )
-from tests.sim.faults.features import AUTHORIZER, COMPACTED_TRANSACTIONS
+from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS
 from tests.sim.storm import Storm
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from tests.sim.checks.audit import Expected
     from tests.sim.checks.model import Model, Where
@@ -78,6 +82,7 @@ CROWD = (
 NODES_MIN = {"acks=1": 2, "readers of followers": 2, "moves": REPLICAS + 1}
 CROWDED_SHARE = 0.02  # of all seeds
 KINDS_AT_ONCE = (1, 4)  # for the other seeds
+OF_A_CLUSTER = (AGE,)  # the features that every kind with records or groups can have
 AFTERMATH_S = 0.5  # for which clients go on after the last fault
 
 
@@ -106,17 +111,25 @@ class RecordStorm(Storm):
 
     def _own_faults(self) -> tuple[Fault, ...]:
         sources = (faults_of, cluster_stops_of, overloads_of)
-        return tuple(fault for source in sources for fault in source(self.seed, self.nodes))
+        drawn = (fault for source in sources for fault in source(self.seed, self.nodes))
+        return (*drawn, *self.faults_of_features(STORM_S))
+
+    def faults_of_features(self, last_s: float) -> Iterator[Fault]:
+        """Yield the faults that the features add, which begin within `last_s`."""
+        if AGE in self.features:
+            yield from clock_jumps_of(self.seed, self.nodes, last_s)
 
     @property
     def possible_features(self) -> tuple[str, ...]:
-        return (COMPACTED_TRANSACTIONS, AUTHORIZER) if self.nodes > 1 else (COMPACTED_TRANSACTIONS,)
+        if self.nodes == 1:
+            return COMPACTED_TRANSACTIONS, AGE
+        return COMPACTED_TRANSACTIONS, AUTHORIZER, *OF_A_CLUSTER
 
     @property
     def comparisons(self) -> Expected:
         kinds = ("ordinary", "compacted", "internal")
         wanted = audit.OF_RECORDS | audit.OF_TRANSACTIONS | audit.of_leaders(*kinds)
-        wanted |= audit.expected(
+        wanted |= audit.OF_FEATURES | audit.expected(
             "a committed record is removed only for a reason",
             "a table has its last values",
             "the ISR agrees on what read_committed sees",
@@ -160,15 +173,40 @@ class RecordStorm(Storm):
         self, context: Context, topic: str, partitions: int, configs: dict[str, str]
     ) -> None:
         """Create a topic and tell the model."""
+        configs = self.topic_configs(configs)
+        context.model.configs.request(topic, configs)
         async with context.client() as client:
-            await create_topic(client, topic, partitions, None, self.in_release(configs))
+            await create_topic(client, topic, partitions, None, configs)
         context.model.topic_is(topic, True)
 
-    def in_release(self, configs: dict[str, str]) -> dict[str, str]:
-        """Return topic configs with the names that the release has for them."""
+    def topic_configs(self, configs: dict[str, str]) -> dict[str, str]:
+        """Return a topic's configs as the features need them, with the release's names."""
+        if AGE in self.features:
+            configs = KEEPS_RECORDS | configs
         if RELEASES[self.release].has_key("TOPIC", "internal.segment.bytes"):
             return configs
         return {key.removeprefix("internal."): value for key, value in configs.items()}
+
+    async def before_clients(self, context: Context) -> None:
+        """Create what the clients of the features need."""
+        if AGE in self.features:
+            wheres = [idlers.WHERE, (CONSUMER_OFFSETS, 0), (TRANSACTION_STATE, 0)]
+            new = [each for each in wheres if each[0] not in context.model.topics]
+            begin_at_high_offsets(context.cluster, new)
+            await self.create(context, idlers.TOPIC, 1, {"retention.ms": "5000"})
+            async with context.client() as client:  # before a start sets the empty logs aside
+                for key_type in (GROUP_KEY, TRANSACTION_KEY):
+                    await client.retry(partial(client.coordinator, idlers.PREFIX, key_type))
+
+    def start_clients_of_features(self, context: Context, clients: trio.Nursery) -> None:
+        if AGE in self.features:
+            clients.start_soon(idlers.come_and_go, context)
+
+    async def after_clients(self, context: Context, replicas: Replicas) -> None:
+        """Make the last checks of the features. Call it when all replicas are in sync."""
+        if AGE in self.features:
+            await idlers.let_a_week_pass(context)
+            await check_settled(replicas)
 
     async def disturb(self, context: Context, clients: trio.Nursery) -> None:
         """Run all faults to their end. A subclass may add `clients` that its faults need."""
@@ -198,7 +236,7 @@ class RecordStorm(Storm):
         rng = cluster.world.rng("storm")
         pause_s = rng.choice((0.1, 0.5, 1.0))
         finish = trio.Event()
-        context = Context(cluster, model, finish)
+        context = Context(cluster, model, finish, self.features)
         await cluster.ready()
         await self.create(context, TOPIC, PARTITIONS, SMALL_SEGMENTS)
         wheres = [(TOPIC, i) for i in range(PARTITIONS if self.has("more producers") else 1)]
@@ -216,16 +254,18 @@ class RecordStorm(Storm):
                 context, STATE, 1, table.REPLICATED if context.has_others else table.CONFIG
             )
             others.append(table.Table(context, STATE, cluster.world.rng(STATE)))
+        await self.before_clients(context)
         await _act(context, self, replicas, wheres, pause_s, others)
         for where in wheres:
             await read(context, where, rng, to_end=True)
         for each in others:
             await each.check()
-        if self.seed % SILENT_SEEDS == 0:
+        if self.seed % SILENT_SEEDS == 0 and AGE not in self.features:  # whose timers are short
             await _silence(cluster)
             model.count("an idle cluster is quiet")
         await look_at_topics(context)
         await check_settled(replicas)
+        await self.after_clients(context, replicas)
         await compare_metadata_logs(cluster)
         model.count("the metadata logs agree", times=self.nodes > 1)
 
@@ -251,6 +291,7 @@ async def _act(
         for each in others:
             clients.start_soon(each.run)
         _start_clients(clients, context, storm, wheres, pause_s)
+        storm.start_clients_of_features(context, clients)
         await storm.disturb(context, clients)
         await _calm(cluster)
         await trio.sleep(AFTERMATH_S)
@@ -316,16 +357,12 @@ async def compare_metadata_logs(cluster: SimCluster) -> None:
         if len(epochs) > 1:
             return f"the metadata logs end in the epochs {epochs}"
         behind = [x.name for x in cluster.nodes if x.image is None or x.image.offset < applied]
-        return f"{behind[0]} has not applied the metadata up to {applied}" if behind else ""
+        if behind:
+            return f"{behind[0]} has not applied the metadata up to {applied}"
+        return f"{name} has other metadata" if (name := quorum.differing()) else ""
 
     await until_none(unsettled)
-    logs = []
-    for node in cluster.nodes:
-        file = node.disk.open(f"{LOG}/{0:020}.log")
-        logs.append(file.read_at(0, file.size))
-    logs.sort(key=len)
-    if not all(longer.startswith(shorter) for shorter, longer in pairwise(logs)):
-        raise Violation("the metadata logs of two nodes differ")
+    quorum.compare_to_the_end()
 
 
 async def _silence(cluster: SimCluster) -> None:

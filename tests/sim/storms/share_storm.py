@@ -30,12 +30,12 @@ from kbroker.wire.messages.share_group_heartbeat import (
 )
 from tests.sim.checks.model import Violation
 from tests.sim.checks.stored import segments_of
-from tests.sim.clients.common import ANSWER_S, MAY_PASS, Context, TryAgain
+from tests.sim.clients.common import ANSWER_S, MAY_PASS, Context, TryAgain, call
 from tests.sim.clients.producer import Producer
 from tests.sim.clients.share_session import ACCEPT, REJECT, RELEASE, RENEW, ShareSession
 from tests.sim.simulator.cluster import BEGAN_MS
 
-from .group_storm import RETENTION, GroupContext, GroupStorm, call
+from .group_storm import RETENTION, GroupContext, GroupStorm
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
