@@ -16,6 +16,7 @@ from kbroker.storage import file_names
 from kbroker.storage.disk.quarantine import Aside
 from kbroker.storage.errors import CorruptBatch
 from kbroker.storage.segment import batch_scan
+from kbroker.storage.segment.summary import summarize
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -55,11 +56,13 @@ def report_gaps(
             near = _overlapping(near, start_offset, behind.base_offset)
         if near:
             logger.warning(
-                _LOST + ". If another replica is in the ISR, have this one copied anew: stop this "
-                "broker, delete that directory, and start the broker again",
+                _LOST + ". What is left has %s. If another replica is in the ISR, have this one "
+                "copied anew: stop this broker, move that directory out of the log directory, and "
+                "start the broker again",
                 behind.directory,
                 max(start_offset, min(each.start_offset for each in near)),
                 behind.base_offset - 1,
+                summarize(behind.disk, behind.directory),
             )
 
 

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.storage import file_names
 from kbroker.storage.errors import CaseCollision
+from kbroker.storage.segment.summary import summarize
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -46,6 +47,7 @@ def check_not_merged(disk: Disk, path: str) -> None:
     if disk.exists(marker):
         raise CaseCollision(
             f"{path} may mix the records of {disk.read_file(marker).decode(errors='replace')}, "
-            "because they were copied to a file system that ignores case. Delete one of the topics "
-            f"in the original, and copy it again. To use these files as they are, delete {marker}"
+            "because they were copied to a file system that ignores case. Copy the original again "
+            "to one that does not, or without one of the topics. To use these files as they are "
+            f"({summarize(disk, path)}), delete {marker}"
         )

@@ -31,6 +31,11 @@ if TYPE_CHECKING:
 METADATA = "__cluster_metadata-0"
 META = "cluster.id=c\nnode.id=1\nversion=1\n"
 AN_ID = "directory.id=rCUFuPcPiZICsNkzaIPKHA\n"
+RESTORE = (
+    f"Do not delete {{data}}/{METADATA}, which is the only record of the topics: keep a copy of "
+    "this node's log directories, and restore them all from one backup"
+)
+REBUILD = "Move only that file out of the log directory, and the next start rebuilds it"
 NO_LOG_DIR = "{data} cannot be a log directory: "
 TOO_LONG = ".+" if IS_WINDOWS else "File name too long"  # Windows uses the user's language
 WITH_LINKS = needs_posix("symbolic links")
@@ -305,6 +310,8 @@ async def test_a_damaged_log_directory_stops_startup_with_a_clear_message(
     used: Path, damage: Callable[[Path], object], sentence: str
 ) -> None:
     damage(used)
+    if sentence.startswith(f"{{data}}/{METADATA}/") and not sentence.endswith("Is a directory"):
+        sentence += f". {RESTORE if '.checkpoint:' in sentence else REBUILD}"
     await assert_refused(used, sentence)
 
 

@@ -30,7 +30,6 @@ from kbroker.storage.errors import CorruptFile, DiskError
 from kbroker.storage.log_dir.directory_contents import ForeignLogDir
 from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.storage.record.scanning import WHY_NOT_COMPILED
-from kbroker.wire.errors import ProtocolError
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .formatting import check_release, format_others, new_levels
@@ -120,7 +119,7 @@ def open_node(
         if not directories:
             raise ValueError(f"none of the log directories {', '.join(paths)} can be used")
         _check_metadata_log(quorum, opened.values())
-        _check_unique(directories, opened.values())
+        _check_unique(disk, directories, opened.values())
         for each in opened.values():
             each.reserve.begin(0 if is_temporary else reserve_bytes)
         opened_controller = _open_controller(
@@ -142,8 +141,10 @@ def open_node(
     except BaseException as error:
         for each in opened.values():
             each.abandon()
-        if isinstance(error, ProtocolError | KeyError | AssertionError):
-            raise ValueError(f"the metadata in {metadata_path} is inconsistent: {error}") from error
+        from .refusals import damaged_metadata_text  # a usual start does without it
+
+        if text := damaged_metadata_text(error, config, metadata_path):
+            raise ValueError(text) from error
         raise
     return Node(
         store=LogStore(
@@ -258,7 +259,7 @@ def _check_metadata_log(quorum: LogDir, directories: Iterable[LogDir]) -> None:
             )
 
 
-def _check_unique(directories: Sequence[LogDir], with_quorum: Iterable[LogDir]) -> None:
+def _check_unique(disk: Disk, directories: Sequence[LogDir], with_quorum: Iterable[LogDir]) -> None:
     """Raise ValueError if two directories have the same id or hold the same partition."""
     ids: dict[bytes, LogDir] = {}
     for directory in with_quorum:
@@ -271,15 +272,14 @@ def _check_unique(directories: Sequence[LogDir], with_quorum: Iterable[LogDir]) 
             )
     if len(directories) == 1:
         return
-    holders: dict[tuple[str, int], LogDir] = {}
+    holders: dict[tuple[str, int], list[LogDir]] = {}
     for directory in directories:
-        for topic, index in directory.logs.partitions():
-            other = holders.setdefault((topic, index), directory)
-            if other is not directory:
-                raise ValueError(
-                    f"{topic}-{index} is both in {other.path} and in {directory.path}: remove the "
-                    "older of the two"
-                )
+        for key in directory.logs.partitions():
+            holders.setdefault(key, []).append(directory)
+    if duplicates := {key: found for key, found in holders.items() if len(found) > 1}:
+        from .refusals import duplicates_text  # a usual start does without it
+
+        raise ValueError(duplicates_text(disk, duplicates))
 
 
 def _open_controller(

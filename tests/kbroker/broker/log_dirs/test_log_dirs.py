@@ -75,6 +75,13 @@ async def test_partitions_of_a_directory_dropped_from_log_dirs_have_no_leader() 
         assert await admin.leader("t", 1 - lost) == 1
         assert await admin.produce("t", b"y", lost) is ErrorCode.NOT_LEADER_OR_FOLLOWER
         assert await admin.values("t", index=1 - lost) == [b"x"]
+    with pytest.raises(StartupError) as refused:
+        async with machine.two():
+            pass
+    size = machine.disk.size(f"{OTHER}/t-{lost}/{0:020}.log")
+    assert f"{DATA}/t-{lost}: 0 bytes, first offset 0, end offset 0, topic id" in str(refused.value)
+    assert f"{OTHER}/t-{lost}: {size} bytes, first offset 0, end offset 1," in str(refused.value)
+    assert "remove" not in str(refused.value)
     machine.disk.remove_tree(f"{DATA}/t-{lost}")
     async with machine.two() as admin:
         assert await admin.values("t", index=lost) == [b"x"]
@@ -91,6 +98,18 @@ async def test_a_partition_found_in_two_log_directories_fails_the_start() -> Non
     machine.disk.remove_tree(f"{other}/t-0")
     async with machine.two() as admin:
         assert await admin.values("t") == []
+
+
+async def test_a_refused_start_lists_a_bounded_number_of_duplicate_partitions() -> None:
+    machine = TwoDirs()
+    async with machine.two(TopicSpec("t", 22)):
+        others = [elsewhere(machine, "t", index) for index in range(22)]
+    for index, other in enumerate(others):
+        machine.disk.make_dir(f"{other}/t-{index}")
+    with pytest.raises(StartupError, match="and 2 more partitions") as refused:
+        async with machine.two():
+            pass
+    assert str(refused.value).count("no segments") == 20
 
 
 @pytest.mark.parametrize(
