@@ -15,7 +15,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
-from tests.sim.simulator.cluster import DATA, DAY_MS
+from tests.sim.simulator.cluster import DAY_MS
 
 from .elections import Elections
 from .losses import LASTING, Cause, Limit, Replica, check_warned, destroy, serves, span
@@ -76,7 +76,7 @@ class History:
     def replica_on(self, node: Node) -> Replica:
         """Return the node's replica, which is new if it had none."""
         if node.id not in self.replicas:
-            self.replicas[node.id] = Replica(node, Files(node, f"{DATA}/{self.name}", self.records))
+            self.replicas[node.id] = Replica(node, Files(node, self.name, self.records))
         return self.replicas[node.id]
 
     def lacking(self, replica: Replica) -> set[Record]:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from tests.sim.simulator.cluster import DATA, Observer
+from tests.sim.simulator.cluster import Observer
 from tests.sim.simulator.jobs import at_work
 from tests.sim.simulator.process import current
 
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 LOOK_S = 0.05
 LOOKS_PER_READ = 10  # of the transaction indexes, which costs more than a look
-CLEAN_STOP = f"{DATA}/.kafka_cleanshutdown"
+CLEAN_STOP = ".kafka_cleanshutdown"
 LOSS = re.compile(r"(\S+) has lost the records from offset (\d+) to (\d+)")
 LOST_DIRECTORY = re.compile(r"(\S+) was deleted or moved since .* end offset was (\d+)")
 WITNESSES = ("kbroker.sizes", ".kafka_cleanshutdown")  # by which a start notices a loss
@@ -54,11 +54,11 @@ class Replicas(Observer):
     def __init__(self, cluster: SimCluster, model: Model | None = None) -> None:
         self.histories: dict[Key, History] = {}
         self.on_truncation: Callable[[History, Replica], None] | None = None
+        self.metadata_offset = -1  # of the newest metadata so far
         self._cluster = cluster
         self._model = model or Model(str)
-        self._by_directory: dict[tuple[int, str], tuple[History, Replica]] = {}
+        self._by_name: dict[tuple[int, str], tuple[History, Replica]] = {}
         self._starting: dict[Node, bool] = {}  # whether the start follows a clean stop
-        self._image_offset = -1  # of the newest metadata so far
         self._violation: Violation | None = None  # found within a broker's disk call
 
     async def watch(self) -> None:
@@ -93,7 +93,7 @@ class Replicas(Observer):
 
     def has_replica(self, node: Node, directory: str) -> bool:
         """Return whether a directory holds a replica that the node has opened before."""
-        return (node.id, directory) in self._by_directory
+        return self._in(node, directory) is not None
 
     @property
     def has_lost(self) -> bool:
@@ -111,10 +111,10 @@ class Replicas(Observer):
             for partition in node.partitions:
                 self._attach(node, partition)
         image = self._image
-        if image is not None and image.offset < self._image_offset:
+        if image is not None and image.offset < self.metadata_offset:
             image = None  # the nodes that knew more have died
         elif image is not None:
-            self._image_offset = image.offset
+            self.metadata_offset = image.offset
         try:
             for key, history in self.histories.items():
                 if only in (None, history):
@@ -167,12 +167,15 @@ class Replicas(Observer):
                 replica.files.read()
                 replica.is_discarded = not (history.state and node.id in history.state.replicas)
             replica.partition, replica.life, replica.is_changed = partition, node.lives, True
-            self._by_directory[node.id, replica.files.directory] = history, replica
+            self._by_name[node.id, history.name] = history, replica
         if replica.is_discarded and history.state and node.id in history.state.isr:
             replica.is_discarded = partition.removed
 
     def _on(self, node: Node) -> list[tuple[History, Replica]]:
-        return [each for (node_id, _), each in self._by_directory.items() if node_id == node.id]
+        return [each for (node_id, _), each in self._by_name.items() if node_id == node.id]
+
+    def _in(self, node: Node, directory: str) -> tuple[History, Replica] | None:
+        return self._by_name.get((node.id, directory.rpartition("/")[2]))
 
     # Events of the nodes
 
@@ -180,15 +183,17 @@ class Replicas(Observer):
         directory, _, name = path.rpartition("/")
         if directory == METADATA_LOG and operation == "append":
             self._check_new_leaders()
-        if directory == DATA and operation == "rename":
+        if operation == "rename" and directory in node.log_dirs:
             directory = path
         elif not _changes_segment(operation, name):
             return
-        if (node.id, directory) not in self._by_directory:
+        if (found := self._in(node, directory)) is None:
             return
-        history, replica = self._by_directory[node.id, directory]
+        history, replica = found
         if operation in REMOVALS:
             self._look(history)
+            if directory == path:
+                replica.files.find_successor()
             if replica.partition is None:
                 # After a clean stop, as in Apache Kafka, only the invalid segment may be cut.
                 if operation == "truncate" or not self._starting.get(node):
@@ -206,7 +211,7 @@ class Replicas(Observer):
         """
         if not position or not path.endswith(SEGMENT):
             return
-        found = self._by_directory.get((node.id, path.rpartition("/")[0]))
+        found = self._in(node, path.rpartition("/")[0])
         if found is None or (partition := found[1].partition) is None or partition.removed:
             return
         self._model.count("a segment stays within segment.bytes", partition.topic)
@@ -226,7 +231,8 @@ class Replicas(Observer):
     def has_stopped_cleanly(self, node: Node) -> bool:
         """Return whether a stopped node's disk records a clean stop in its last broker epoch."""
         try:
-            epoch = json.loads(node.disk.seen(CLEAN_STOP))["brokerEpoch"]
+            markers = [node.disk.seen(f"{each}/{CLEAN_STOP}") for each in node.log_dirs]
+            epoch = min(json.loads(each)["brokerEpoch"] for each in markers)
         except (FileNotFoundError, ValueError):
             return False
         image = self._image
@@ -243,7 +249,7 @@ class Replicas(Observer):
         yield
         for history, replica in self._on(node):
             note_fault(history, replica, cause)
-            if replica.files.directory == directory:
+            if directory is not None and directory.endswith(f"/{history.name}"):
                 replica.is_suspect, replica.is_bystander = True, False
             elif directory is not None:
                 replica.is_bystander = not replica.is_suspect
@@ -267,9 +273,8 @@ class Replicas(Observer):
             return
         name = at_work[-1].process_name if at_work else current[-1].name
         (node,) = (each for each in self._cluster.nodes if each.name == name)
-        if (node.id, found[1]) in self._by_directory:
-            history, replica = self._by_directory[node.id, found[1]]
-            note_warning(history, replica, offsets)
+        if known := self._in(node, found[1]):
+            note_warning(*known, offsets)
 
     # The state after the faults
 

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage.errors import CorruptBatch
 from kbroker.storage.record import any_format
-from tests.sim.simulator.cluster import DATA
 
 if TYPE_CHECKING:
     from kbroker.broker.partitions.partition import Partition
@@ -89,8 +88,9 @@ class _Segment(NamedTuple):
 class Files:
     """The segments in one partition's directory, as `read` last found them."""
 
-    def __init__(self, node: Node, directory: str, records: Records) -> None:
-        self.directory = directory
+    def __init__(self, node: Node, name: str, records: Records) -> None:
+        self.name = name
+        self.successor: str | None = None  # the copy that a move is about to put in its place
         self.records: set[Record] = set()
         self.sizes: dict[int, int] = {}  # by base offset
         self.end_offset = 0
@@ -99,12 +99,28 @@ class Files:
         self._parser = records
         self._segments: dict[str, _Segment] = {}
 
+    @property
+    def directory(self) -> str:
+        """Return the path in the log directory that has it, or else a path that is missing."""
+        node = self._node
+        paths = [f"{each}/{self.name}" for each in node.log_dirs]
+        return next(filter(node.disk.is_dir, paths), self.successor or paths[0])
+
+    def find_successor(self) -> None:
+        """Look for a future log. Call it just before the broker renames the directory."""
+        node = self._node
+        paths = (f"{root}/{x}" for root in node.log_dirs for x in node.disk.names(root))
+        self.successor = next(
+            (x for x in paths if f"/{self.name}." in x and x.endswith("-future")), None
+        )
+
     def read(self) -> set[Record]:
         """Read the files again, and return the records that are no longer there."""
         disk, before, known = self._node.disk, self.records, self._segments
-        names = disk.names(self.directory) if disk.is_dir(self.directory) else []
+        directory = self.directory
+        names = disk.names(directory) if disk.is_dir(directory) else []
         self._segments = {
-            name: self._parse(name, known.get(name))
+            name: self._parse(name, disk.seen(f"{directory}/{name}"), known.get(name))
             for name in names
             if name.endswith((SEGMENT, SWAPPED))
         }
@@ -137,8 +153,7 @@ class Files:
         contents = [bytes(disk.seen(f"{self.directory}/{name}")) for name in names]
         return [Aborted(*each) for content in contents for each in ABORTED.iter_unpack(content)]
 
-    def _parse(self, name: str, known: _Segment | None) -> _Segment:
-        seen = self._node.disk.seen(f"{self.directory}/{name}")
+    def _parse(self, name: str, seen: bytearray, known: _Segment | None) -> _Segment:
         if known is not None and known.content == seen:
             return known
         content = bytes(seen)
@@ -166,11 +181,13 @@ def _base(name: str) -> int:
     return int(name.partition(".")[0])
 
 
-def segment_names(node: Node, partition: Partition) -> list[str]:
-    """Return the names of a replica's segment files, in order."""
-    return [name for name in node.disk.names(f"{DATA}/{partition}") if name.endswith(SEGMENT)]
+def segment_paths(node: Node, partition: Partition) -> list[str]:
+    """Return the paths of a replica's segment files, in order."""
+    directories = filter(node.disk.is_dir, (f"{each}/{partition}" for each in node.log_dirs))
+    paths = (f"{each}/{name}" for each in directories for name in node.disk.names(each))
+    return [each for each in paths if each.endswith(SEGMENT)]
 
 
 def segments_of(node: Node, partition: Partition) -> list[bytearray]:
     """Return the contents of a replica's segment files, in order."""
-    return [node.disk.seen(f"{DATA}/{partition}/{name}") for name in segment_names(node, partition)]
+    return [node.disk.seen(each) for each in segment_paths(node, partition)]

@@ -38,7 +38,7 @@ from tests.sim.simulator.cluster import BEGAN_MS, PORT
 from .lulls import Lulls
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator
+    from collections.abc import AsyncIterator, Callable
     from contextlib import AbstractAsyncContextManager
     from random import Random
 
@@ -49,6 +49,7 @@ if TYPE_CHECKING:
 
 ANSWER_S = 10.0  # the request timeout
 AGAIN_S = 0.1
+WHOLE_S = 60.0  # in which every replica is in sync after the last fault
 FETCH = 12
 GROUP_KEY, TRANSACTION_KEY = 0, 1
 
@@ -189,6 +190,15 @@ async def call(node: Caller, request: Any, version: int | None = None) -> Any:
     """Return the response to a request. Raises one of MAY_PASS."""
     with trio.fail_after(ANSWER_S):
         return await node.call(request, API_TABLE[request.API_KEY].response, version)
+
+
+async def until_none(missing: Callable[[], str]) -> None:
+    """Wait until `missing` returns nothing. Raises Violation with its result after `WHOLE_S`."""
+    deadline_s = trio.current_time() + WHOLE_S
+    while what := missing():
+        if trio.current_time() > deadline_s:
+            raise Violation(f"{WHOLE_S:g} s after the last fault, {what}")
+        await trio.sleep(AGAIN_S)
 
 
 async def new_producer(broker: Caller) -> tuple[int, int]:

@@ -62,6 +62,8 @@ class Client:
         replicas: Replicas,
         topic: str,
         policy: str,
+        *,
+        may_transact: bool = True,
     ) -> None:
         self._context = context
         self._replicas = replicas
@@ -72,6 +74,7 @@ class Client:
             self._is_transactional = rng.random() < 0.5
         else:
             self._is_transactional = COMPACTED_TRANSACTIONS in context.features
+        self._is_transactional &= may_transact
         self._numbers = count()
         self._producer: tuple[int, int] | None = None
         self._sequence = 0

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.broker.coordinators.transaction import rules
-from tests.sim.simulator.cluster import DATA
 
 from .drawn import Fault
 
@@ -59,17 +58,23 @@ def clock_jumps_of(seed: int, nodes: int, last_s: float) -> Iterator[Fault]:
         yield Fault(round(at_s, 3), CLOCK_JUMP, round(for_s, 3), rng.randint(1, nodes))
 
 
-def begin_at_high_offsets(cluster: SimCluster, wheres: Iterable[Where]) -> None:
-    """Let logs that are yet to be created begin just below 2**31 or 2**32.
+@contextmanager
+def high_offsets(cluster: SimCluster, wheres: Iterable[Where]) -> Iterator[None]:
+    """Let the logs that brokers create within the block begin just below 2**31 or 2**32.
 
-    Each node gets an empty segment, as if retention had deleted all before it. Where the partition
-    gets no replica, that is a stray log.
+    Each log directory gets an empty segment, as if retention had deleted all before it.
     """
-    rng = cluster.world.rng("high offsets")
+    rng, prepared = cluster.world.rng("high offsets"), []
     for topic, index in wheres:
         offset = rng.choice((1 << 31, 1 << 32)) - rng.randint(1, 20)
         for node in cluster.nodes:
-            node.disk.put(f"{DATA}/{topic}-{index}/{offset:020}.log", b"")
+            for log_dir in node.log_dirs:
+                prepared.append((node.disk, f"{log_dir}/{topic}-{index}"))
+                node.disk.put(f"{log_dir}/{topic}-{index}/{offset:020}.log", b"")
+    yield
+    for disk, directory in prepared:
+        if len(disk.names(directory)) == 1:  # no broker has opened it
+            disk.put(directory, None)
 
 
 @contextmanager

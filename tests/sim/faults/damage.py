@@ -44,14 +44,15 @@ class Damages:
         """Damage a stopped node in one of the ways of DAMAGES, if it has such files."""
         assert not node.is_running
         node.disk.sync_device(0)  # an operator is slower than the page cache
-        files = node.disk.files(DATA)
         if damage == "side files":
-            self._damage_side_files(node, files, rng)
+            self._damage_side_files(node, node.disk.files(DATA), rng)
             return
+        root = rng.choice(node.log_dirs) if len(node.log_dirs) > 1 else DATA
+        files = node.disk.files(root)
         segments: dict[str, list[str]] = {}
         for path in files:
             directory = path.partition("/")[0]
-            is_open = self._replicas.has_replica(node, f"{DATA}/{directory}")
+            is_open = self._replicas.has_replica(node, f"{root}/{directory}")
             if is_open and path.endswith(SEGMENT) and files[path]:
                 segments.setdefault(directory, []).append(path)
         if not segments:
@@ -77,10 +78,10 @@ class Damages:
                 raise ValueError(damage)
         self._model.remark(f"{node.name} has a {damage}: {', '.join(changes)}")
         self._model.count(f"fault: {damage}", directory.rpartition("-")[0])
-        with self._replicas.fault(node, cause, f"{DATA}/{directory}"):
-            _put(node, changes)
+        with self._replicas.fault(node, cause, f"{root}/{directory}"):
+            _put(node, changes, root)
         if changes.get(path):
-            self._altered_segments.add((node, f"{DATA}/{path}"))
+            self._altered_segments.add((node, f"{root}/{path}"))
 
     def has_left_invalid(self, replica: Replica) -> bool:
         """Return whether a replica has invalid bytes that a fault explains.
@@ -170,9 +171,9 @@ def _name_of(path: str) -> str:
     return f"{first}-" if first.isdigit() else last
 
 
-def _put(node: Node, changes: dict[str, bytes | None]) -> None:
+def _put(node: Node, changes: dict[str, bytes | None], root: str = DATA) -> None:
     for path, content in changes.items():
-        node.disk.put(f"{DATA}/{path}", content)
+        node.disk.put(f"{root}/{path}", content)
 
 
 def _positions(content: bytes) -> list[int]:

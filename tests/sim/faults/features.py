@@ -12,6 +12,7 @@ COMPACTED_TRANSACTIONS = "transactions on compacted topics"
 AUTHORIZER = "authorizer"
 FULL_DISK = "full disk"
 AGE = "age"  # see `age.py`
+OPERATOR = "operator"  # see `clients/operator/`
 RANDOM_TURNS = "random turns"  # every kind of simulation can have it
 SHARE = 0.5  # of the seeds, for each feature
 

@@ -62,6 +62,7 @@ if TYPE_CHECKING:
     from .trace import Trace
 
 DATA = "/data"
+MORE_DATA = "/more"  # a second log directory
 CLUSTER = "simulated"
 PORT = 9092
 HERE = "client"
@@ -219,6 +220,10 @@ class Node:
         self._here = wires.host(HERE)
         self._stopping = trio.Event()
         self._changed = trio.Event()  # wakes the test
+
+    @property
+    def log_dirs(self) -> list[str]:
+        return self.settings.get("log.dirs", DATA).split(",")
 
     @property
     def is_running(self) -> bool:

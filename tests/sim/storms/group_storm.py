@@ -20,11 +20,11 @@ from kbroker.wire.messages import elect_leaders
 from tests.sim.checks import audit
 from tests.sim.checks.model import Violation
 from tests.sim.checks.replicas import Replicas
-from tests.sim.clients.common import AGAIN_S, MAY_PASS, Context, call
+from tests.sim.clients.common import AGAIN_S, MAY_PASS, WHOLE_S, Context, call
 from tests.sim.faults.drawn import heal
 from tests.sim.simulator.broker import ConnectionEnded
 
-from .record_storm import OF_A_CLUSTER, REPLICAS, WHOLE_S, RecordStorm
+from .record_storm import OF_A_CLUSTER, REPLICAS, RecordStorm
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Iterator, Sequence

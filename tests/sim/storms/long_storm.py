@@ -22,19 +22,20 @@ from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConf
 from tests.sim.checks import audit
 from tests.sim.checks.model import Violation
 from tests.sim.checks.replicas import LOOK_S, Replicas
-from tests.sim.checks.stored import segment_names
-from tests.sim.clients.common import Context
+from tests.sim.checks.stored import segment_paths
+from tests.sim.clients.common import WHOLE_S, Context, until_none
 from tests.sim.clients.long_lived import Client
 from tests.sim.clients.topics import move_replicas
-from tests.sim.faults.age import begin_at_high_offsets
+from tests.sim.faults.age import high_offsets
 from tests.sim.faults.aimed import CONTROLLER
 from tests.sim.faults.damage import DAMAGES, Damages
 from tests.sim.faults.drawn import SLOW_SYNC_S, Fault, befall, end_process
 from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS, FULL_DISK
-from tests.sim.simulator.cluster import DATA, SYNC_S
+from tests.sim.simulator.cluster import SYNC_S
 
 from .aimed_storm import AimedStorm, create_on
-from .record_storm import CALM_S, OF_A_CLUSTER, WHOLE_S, check_settled, until_none
+from .feature_clients import FeatureClients
+from .record_storm import CALM_S, OF_A_CLUSTER, check_settled
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -165,18 +166,18 @@ class LongStorm(AimedStorm):
         await cluster.ready()
         async with trio.open_nursery() as watchers:
             watchers.start_soon(replicas.watch)
-            if AGE in self.features:
-                begin_at_high_offsets(cluster, [(TOPICS[0], 0)])
-            await self.before_clients(context)
-            policies = {topic: await self._create_topic(context, topic, rng) for topic in TOPICS}
-            await _throttle(context, rng.choice((500, 5000, 1 << 30)))
-            await until_none(lambda: replicas.missing or replicas.unopened)
+            features = FeatureClients(self, context, replicas)
+            await features.prepare()
+            with high_offsets(cluster, [(TOPICS[0], 0)] if AGE in self.features else []):
+                policies = {each: await self._create_topic(context, each, rng) for each in TOPICS}
+                await _throttle(context, rng.choice((500, 5000, 1 << 30)))
+                await until_none(lambda: replicas.missing or replicas.unopened)
             clients = [Client(context, replicas, *each) for each in policies.items()]
             async with trio.open_nursery() as work:
                 for client in clients:
                     work.start_soon(client.write)
                     work.start_soon(client.read)
-                self.start_clients_of_features(context, work)
+                features.start(work)
                 if rng.random() < 0.2:
                     moved = cluster.world.rng("moves")
                     work.start_soon(move_replicas, context, (TOPICS[0], 0), 2, moved, 15.0)
@@ -199,7 +200,8 @@ class LongStorm(AimedStorm):
             await check_settled(replicas)
             for client in clients:
                 await client.read_committed()
-            await self.after_clients(context, replicas)
+            if await features.check():
+                await check_settled(replicas)
             watchers.cancel_scope.cancel()
 
     async def _create_topic(self, context: Context, topic: str, rng: Random) -> str:
@@ -378,12 +380,7 @@ class _Life:
 
 def _finished_segments(node: Node) -> list[str]:
     """Return the paths of all segments but each log's last."""
-    return [
-        f"{DATA}/{partition}/{name}"
-        for partition in node.partitions
-        if node.disk.is_dir(f"{DATA}/{partition}")
-        for name in segment_names(node, partition)[:-1]
-    ]
+    return [path for each in node.partitions for path in segment_paths(node, each)[:-1]]
 
 
 def _is_at(moment: str, history: History, replica: Replica) -> bool:

@@ -8,7 +8,6 @@ Testing", 2012).
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -17,28 +16,25 @@ import trio
 from kbroker.client.admin.topics import create_topic
 from kbroker.client.errors import ClientError
 from kbroker.common.releases.release import RELEASES
-from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tests.sim.checks import audit
 from tests.sim.checks.model import Violation
 from tests.sim.checks.quorum import Quorum
 from tests.sim.checks.replicas import Replicas
-from tests.sim.clients import idlers, table
+from tests.sim.clients import table
 from tests.sim.clients.common import (
-    AGAIN_S,
-    GROUP_KEY,
-    TRANSACTION_KEY,
     Context,
     commit_alone,
     consume,
     read,
     read_followers,
+    until_none,
     write_carelessly,
 )
 from tests.sim.clients.lulls import Lulls
 from tests.sim.clients.producer import Producer
 from tests.sim.clients.topics import change_topics, look_at_topics, move_replicas, renew_topics
 from tests.sim.clients.transactions import Transactor
-from tests.sim.faults.age import KEEPS_RECORDS, begin_at_high_offsets, clock_jumps_of
+from tests.sim.faults.age import KEEPS_RECORDS, clock_jumps_of
 from tests.sim.faults.drawn import (
     STORM_S,
     Fault,
@@ -50,11 +46,14 @@ from tests.sim.faults.drawn import (
     overloads_of,
     syncs,
 )
-from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS
+from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS, OPERATOR
+from tests.sim.simulator.cluster import DATA, MORE_DATA
 from tests.sim.storm import Storm
 
+from .feature_clients import FeatureClients
+
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Iterator
 
     from tests.sim.checks.audit import Expected
     from tests.sim.checks.model import Model, Where
@@ -66,7 +65,6 @@ STATE = "state"  # compacted
 PARTITIONS = 2
 SMALL_SEGMENTS = {"internal.segment.bytes": "3000"}
 REPLICAS = 3  # of each partition, where there are so many nodes
-WHOLE_S = 60.0  # in which every replica is in sync after the last fault
 CALM_S = 200.0  # in which all clients finish what they have begun: sessions end in 45 s
 SILENT_SEEDS = 41  # one seed in this many checks idle traffic, which takes long
 SETTLE_S = 60.0
@@ -82,7 +80,7 @@ CROWD = (
 NODES_MIN = {"acks=1": 2, "readers of followers": 2, "moves": REPLICAS + 1}
 CROWDED_SHARE = 0.02  # of all seeds
 KINDS_AT_ONCE = (1, 4)  # for the other seeds
-OF_A_CLUSTER = (AGE,)  # the features that every kind with records or groups can have
+OF_A_CLUSTER = (AGE, OPERATOR)  # the features that every kind with records or groups can have
 AFTERMATH_S = 0.5  # for which clients go on after the last fault
 
 
@@ -122,7 +120,7 @@ class RecordStorm(Storm):
     @property
     def possible_features(self) -> tuple[str, ...]:
         if self.nodes == 1:
-            return COMPACTED_TRANSACTIONS, AGE
+            return COMPACTED_TRANSACTIONS, AGE, OPERATOR
         return COMPACTED_TRANSACTIONS, AUTHORIZER, *OF_A_CLUSTER
 
     @property
@@ -157,6 +155,10 @@ class RecordStorm(Storm):
             "log.cleaner.backoff.ms": "500",
             "log.flush.interval.messages": "1" if syncs(self.seed) else str(2**63 - 1),
         }
+        if OPERATOR in self.features:
+            settings["log.dirs"] = f"{DATA},{MORE_DATA}"
+            settings["log.initial.task.delay.ms"] = "0"
+            settings["log.retention.check.interval.ms"] = "2000"
         if self.nodes > 1:
             name, ids = f"node{node_id}", range(1, self.nodes + 1)
             settings["listeners"] = f"PLAINTEXT://{name}:9092,CONTROLLER://{name}:9093"
@@ -186,27 +188,6 @@ class RecordStorm(Storm):
         if RELEASES[self.release].has_key("TOPIC", "internal.segment.bytes"):
             return configs
         return {key.removeprefix("internal."): value for key, value in configs.items()}
-
-    async def before_clients(self, context: Context) -> None:
-        """Create what the clients of the features need."""
-        if AGE in self.features:
-            wheres = [idlers.WHERE, (CONSUMER_OFFSETS, 0), (TRANSACTION_STATE, 0)]
-            new = [each for each in wheres if each[0] not in context.model.topics]
-            begin_at_high_offsets(context.cluster, new)
-            await self.create(context, idlers.TOPIC, 1, {"retention.ms": "5000"})
-            async with context.client() as client:  # before a start sets the empty logs aside
-                for key_type in (GROUP_KEY, TRANSACTION_KEY):
-                    await client.retry(partial(client.coordinator, idlers.PREFIX, key_type))
-
-    def start_clients_of_features(self, context: Context, clients: trio.Nursery) -> None:
-        if AGE in self.features:
-            clients.start_soon(idlers.come_and_go, context)
-
-    async def after_clients(self, context: Context, replicas: Replicas) -> None:
-        """Make the last checks of the features. Call it when all replicas are in sync."""
-        if AGE in self.features:
-            await idlers.let_a_week_pass(context)
-            await check_settled(replicas)
 
     async def disturb(self, context: Context, clients: trio.Nursery) -> None:
         """Run all faults to their end. A subclass may add `clients` that its faults need."""
@@ -254,8 +235,9 @@ class RecordStorm(Storm):
                 context, STATE, 1, table.REPLICATED if context.has_others else table.CONFIG
             )
             others.append(table.Table(context, STATE, cluster.world.rng(STATE)))
-        await self.before_clients(context)
-        await _act(context, self, replicas, wheres, pause_s, others)
+        features = FeatureClients(self, context, replicas)
+        await features.prepare()
+        await _act(context, self, replicas, wheres, pause_s, others, features)
         for where in wheres:
             await read(context, where, rng, to_end=True)
         for each in others:
@@ -265,7 +247,8 @@ class RecordStorm(Storm):
             model.count("an idle cluster is quiet")
         await look_at_topics(context)
         await check_settled(replicas)
-        await self.after_clients(context, replicas)
+        if await features.check():
+            await check_settled(replicas)
         await compare_metadata_logs(cluster)
         model.count("the metadata logs agree", times=self.nodes > 1)
 
@@ -284,6 +267,7 @@ async def _act(
     wheres: list[Where],
     pause_s: float,
     others: list[Transactor | table.Table],
+    features: FeatureClients,
 ) -> None:
     """Run clients and faults, until the faults are over and the clients have finished."""
     cluster, finish = context.cluster, context.finish
@@ -291,7 +275,7 @@ async def _act(
         for each in others:
             clients.start_soon(each.run)
         _start_clients(clients, context, storm, wheres, pause_s)
-        storm.start_clients_of_features(context, clients)
+        features.start(clients)
         await storm.disturb(context, clients)
         await _calm(cluster)
         await trio.sleep(AFTERMATH_S)
@@ -300,15 +284,6 @@ async def _act(
         await until_none(lambda: replicas.missing)
     if clients.cancel_scope.cancelled_caught:
         raise Violation(f"clients are not done {CALM_S:g} s after the last fault")
-
-
-async def until_none(missing: Callable[[], str]) -> None:
-    """Wait until `missing` returns nothing. Raises Violation with its result after `WHOLE_S`."""
-    deadline_s = trio.current_time() + WHOLE_S
-    while what := missing():
-        if trio.current_time() > deadline_s:
-            raise Violation(f"{WHOLE_S:g} s after the last fault, {what}")
-        await trio.sleep(AGAIN_S)
 
 
 def _start_clients(

@@ -1,0 +1,64 @@
+"""What an operator knows of the things that it has changed, and how it sends a change."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from kbroker.wire.message import Struct
+from tests.sim.checks.model import Violation
+from tests.sim.clients.common import TryAgain, call
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable
+
+    from tests.sim.clients.common import Context
+    from tests.sim.simulator.broker import Caller
+
+
+class Fact:
+    """A value that only the operator changes. A change without a response may still take effect."""
+
+    def __init__(self, name: str, value: object) -> None:
+        self.name = name
+        self.acknowledged = value
+        self._in_doubt: list[object] = []
+
+    async def change(self, value: object, request: Awaitable[object]) -> None:
+        """Wait for a request that sets the value, and raises an error unless it has done so."""
+        self._in_doubt.append(value)
+        await request
+        self._in_doubt.pop()
+        self.acknowledged = value
+
+    def contradiction(self, found: object) -> str:
+        """Describe a value that the fact cannot have, or return ""."""
+        if found == self.acknowledged or found in self._in_doubt:
+            return ""
+        return f"{self.name} is {found}, and {self.acknowledged} was acknowledged"
+
+    def check(self, found: object) -> None:
+        if what := self.contradiction(found):
+            raise Violation(what)
+
+
+async def demand(node: Caller, request: Any, version: int | None = None) -> Any:
+    """Return a response in which no part has an error. Raises one of MAY_PASS."""
+    response = await call(node, request, version)
+    if _has_error(response):
+        raise TryAgain
+    return response
+
+
+async def demand_of_any(context: Context, request: Any) -> Any:
+    """Send a request once, so that no copy of it can undo a later one. Raises one of MAY_PASS."""
+    async with context.any_node() as node:
+        return await demand(node, request)
+
+
+def _has_error(part: object) -> bool:
+    if isinstance(part, list):
+        return any(map(_has_error, part))
+    return isinstance(part, Struct) and any(
+        getattr(part, name) if name == "error_code" else _has_error(getattr(part, name))
+        for name in part.__slots__
+    )

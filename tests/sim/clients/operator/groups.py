@@ -1,0 +1,110 @@
+"""Changes of groups: their offsets are set and deleted, and their protocol is converted."""
+
+from __future__ import annotations
+
+from itertools import count
+from typing import TYPE_CHECKING, Any
+
+from kbroker.client.admin.groups import committed_offsets, describe_group, find_group
+from kbroker.client.group_member import joined
+from kbroker.client.records.reading import BEGINNING
+from kbroker.compat.kit import request_for
+from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
+from tests.sim.checks.model import Violation
+from tests.sim.clients.common import TryAgain
+
+from .facts import Fact, demand
+from .topics import TOPIC
+
+if TYPE_CHECKING:
+    from kbroker.client.cluster import Cluster
+    from tests.sim.checks.replicas import Replicas
+    from tests.sim.clients.common import Context
+
+GROUP = "operated"
+WHERE = (TOPIC, 0)
+JOIN, LEAVE = 0, -1  # member epochs
+
+
+class Groups:
+    """The operator's own groups."""
+
+    def __init__(self, context: Context, replicas: Replicas) -> None:
+        self._context = context
+        self._replicas = replicas
+        self._numbers = count(1)
+        self._offset = Fact(f"the offset of the group {GROUP}", None)
+        self.actions = {
+            "resets a group's offset": self._reset,
+            "deletes a group's offset": self._delete_offset,
+            "deletes a group": self._delete,
+            "reads a group's offset": self._read,
+        }
+        if "group.version" in context.release.features:
+            self.actions["converts a group's protocol"] = self._convert
+
+    async def _demand(self, group: str, request: Any, version: int | None = None) -> Any:
+        async with self._context.coordinator(group) as coordinator:
+            return await demand(coordinator, request, version)
+
+    async def _reset(self) -> None:
+        offset = next(self._numbers)
+        request = request_for.commit(GROUP, TOPIC, {0: offset})
+        await self._offset.change(offset, self._demand(GROUP, request, 9))
+
+    async def _delete_offset(self) -> None:
+        request = request_for.delete_offsets(GROUP, {TOPIC: [0]})
+        await self._offset.change(None, self._demand(GROUP, request))
+
+    async def _delete(self) -> None:
+        request = DeleteGroupsRequest(groups_names=[GROUP])
+        await self._offset.change(None, self._demand(GROUP, request))
+
+    async def _read(self) -> None:
+        async with self._context.client() as client:
+            await self._check_offset(client, GROUP, self._offset)
+
+    async def _check_offset(self, client: Cluster, group: str, offset: Fact) -> None:
+        may_be_old = self._context.has_deposed_coordinator
+        await client.refresh([TOPIC])
+        found = (await committed_offsets(client, group)).get(WHERE)
+        self._replicas.look()
+        if may_be_old or self._context.has_deposed_coordinator or self._replicas.has_lost:
+            raise TryAgain
+        offset.check(found)
+
+    async def _convert(self) -> None:
+        """Let a member of KIP-848 join a classic group and leave it. The offsets must stay."""
+        number = next(self._numbers)
+        group = f"converted{number}"
+        offset = Fact(f"the offset of the group {group}", number)
+        await self._demand(group, request_for.commit(group, TOPIC, {0: number}), 9)
+        async with (
+            self._context.client() as client,
+            joined(client, group, TOPIC, BEGINNING) as classic,
+        ):
+            await client.topic(TOPIC)
+            owned = {index for _, index in await classic.join()}
+            assigned = await self._heartbeat(group, JOIN)
+            members = (await describe_group(client, await find_group(client, group))).members
+            if len(members) == 2 and owned & assigned:
+                raise Violation(f"{group}: the partitions {owned & assigned} have two owners")
+            await classic.join()
+            await self._heartbeat(group, LEAVE)
+            await classic.join()
+            await self._check_offset(client, group, offset)
+
+    async def _heartbeat(self, group: str, epoch: int) -> set[int]:
+        """Return the partitions that the member of KIP-848 is given."""
+        request = ConsumerGroupHeartbeatRequest(
+            group_id=group,
+            member_id="modern",
+            member_epoch=epoch,
+            rebalance_timeout_ms=5000,
+            subscribed_topic_names=[TOPIC],
+            topic_partitions=[],
+        )
+        assignment = (await self._demand(group, request, 1)).assignment
+        topics = assignment.topic_partitions if assignment else ()
+        return {index for topic in topics for index in topic.partitions}

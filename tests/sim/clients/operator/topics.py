@@ -1,0 +1,164 @@
+"""Changes of topics and their replicas. The model of the disks checks what they do to records."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.client.admin.configs import Resource, describe_configs
+from kbroker.client.admin.log_dirs import describe_log_dirs
+from kbroker.compat.kit import request_for
+from kbroker.config.keys.quotas import MOVE_RATE
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.wire.codes import ResourceType
+from kbroker.wire.messages import alter_replica_log_dirs as log_dirs
+from kbroker.wire.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
+from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
+from kbroker.wire.messages.elect_leaders import ElectLeadersRequest
+from tests.sim.checks.model import Violation
+from tests.sim.clients.common import TryAgain, call
+from tests.sim.simulator.cluster import BEGAN_MS, PORT
+from tests.sim.simulator.disk import reported_path, simulated_path
+
+from .facts import Fact, demand, demand_of_any
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.client.cluster import Cluster
+    from tests.sim.checks.replicas import Replicas
+    from tests.sim.clients.common import Context
+    from tests.sim.simulator.cluster import Node
+
+TOPIC = "operated"
+RENEWED = "renewed"  # is deleted and created again
+PARTITIONS_MAX = 3
+REPLICAS = 2
+
+
+class Topics:
+    """The operator's own topics. `adapted` gives configs the form that the simulation needs."""
+
+    def __init__(
+        self,
+        context: Context,
+        replicas: Replicas,
+        adapted: Callable[[dict[str, str]], dict[str, str]],
+    ) -> None:
+        self._context = context
+        self._replicas = replicas
+        self._adapted = adapted
+        self._rng = context.cluster.world.rng("operator's topics")
+        self._compacts = self._rng.random() < 0.3
+        self._configs = Fact(f"the config of {TOPIC}", self._new_configs())
+        self._partitions = Fact(f"the number of partitions of {TOPIC}", 1)
+        self.actions = {
+            "changes a topic's config": self._change_configs,
+            "adds a partition": self._add_partition,
+            "reassigns a partition": self._reassign,
+            "elects the preferred leaders": self._elect,
+            "creates a deleted topic again": self._renew,
+            "moves a log to another directory": self._move_log,
+            "looks up an offset by time": self._look_up_time,
+        }
+
+    async def create(self) -> str:
+        """Create the topics, and return the cleanup policy of TOPIC."""
+        context, configs = self._context, self._configs.acknowledged
+        known = context.model.configs
+        known.acknowledge(TOPIC, known.request(TOPIC, configs), 0)
+        await self._create(TOPIC, configs)
+        known.request(RENEWED, self._adapted({}))
+        await self._create(RENEWED, self._adapted({}))
+        rate = {MOVE_RATE: self._rng.choice(("500", "5000", "1000000"))}  # a slow move meets faults
+        await demand_of_any(context, request_for.set_configs(ResourceType.BROKER, "", rate))
+        return configs["cleanup.policy"]
+
+    async def _create(self, topic: str, configs: dict[str, str]) -> None:
+        count = min(REPLICAS, len(self._context.cluster.nodes))
+        request = request_for.create_topic(topic, 1, count, configs=configs, timeout_ms=5000)
+        await demand_of_any(self._context, request)
+
+    def _new_configs(self) -> dict[str, str]:
+        rng = self._rng
+        policies = ("compact", "compact,delete") if self._compacts else ("delete",)
+        return self._adapted(
+            {
+                "cleanup.policy": rng.choice(policies),
+                "internal.segment.bytes": rng.choice(("500", "1500")),
+                "retention.bytes": rng.choice(("-1", "-1", "1000")),
+                "retention.ms": rng.choice(("-1", "-1", "3000")),
+            }
+        )
+
+    async def _change_configs(self) -> None:
+        context, configs = self._context, self._new_configs()
+        version = context.model.configs.request(TOPIC, configs)
+        request = request_for.set_configs(ResourceType.TOPIC, TOPIC, configs)
+        await self._configs.change(configs, demand_of_any(context, request))
+        context.model.configs.acknowledge(TOPIC, version, self._replicas.metadata_offset)
+
+    async def _add_partition(self) -> None:
+        count = min(self._partitions.acknowledged + 1, PARTITIONS_MAX)
+        topic = CreatePartitionsTopic(name=TOPIC, count=count, assignments=None)
+        request = CreatePartitionsRequest(topics=[topic], timeout_ms=5000)
+        await self._partitions.change(count, demand_of_any(self._context, request))
+
+    async def _reassign(self) -> None:
+        node_ids = [node.id for node in self._context.cluster.nodes]
+        replicas = self._rng.sample(node_ids, min(REPLICAS, len(node_ids)))
+        await demand_of_any(self._context, request_for.reassign(TOPIC, {0: replicas}))
+
+    async def _elect(self) -> None:
+        await demand_of_any(self._context, ElectLeadersRequest(topic_partitions=None))
+
+    async def _renew(self) -> None:
+        context = self._context
+        request = DeleteTopicsRequest(topics=[DeleteTopicState(name=RENEWED)], timeout_ms=5000)
+        async with context.any_node() as node:
+            await call(node, request)  # an earlier attempt may have deleted it
+        await self._create(RENEWED, self._adapted({}))
+        async with context.client() as client:
+            leader = (await client.topic(RENEWED)).partitions[0].leader
+        async with context.caller(f"node{leader}", PORT) as node:
+            batch = build_batch([NewRecord(BEGAN_MS, None, b"renewed")])
+            await demand(node, request_for.produce(RENEWED, batch), 12)
+
+    async def _move_log(self) -> None:
+        """Move a replica of any topic. Naming the directory that has it cancels a move."""
+        node = self._rng.choice(self._context.cluster.nodes)
+        wheres = [(each.topic, each.index) for each in node.partitions if each.log.size]
+        if not wheres:
+            raise TryAgain
+        topic, index = self._rng.choice(wheres)
+        moved = [log_dirs.AlterReplicaLogDirTopic(name=topic, partitions=[index])]
+        async with self._context.caller(node.name, PORT) as caller:
+            for path in self._rng.sample(node.log_dirs, self._rng.randint(1, len(node.log_dirs))):
+                target = log_dirs.AlterReplicaLogDir(path=reported_path(path), topics=moved)
+                await demand(caller, log_dirs.AlterReplicaLogDirsRequest(dirs=[target]))
+
+    async def _look_up_time(self) -> None:
+        """Check that a search by timestamp passes over no committed record."""
+        history = self._replicas.history_of((TOPIC, 0))
+        if not history.needed:
+            raise TryAgain
+        wanted = self._rng.choice(sorted(history.needed, key=lambda each: each.offset))
+        async with self._context.leader((TOPIC, 0)) as leader:
+            response = await demand(leader, request_for.list_offset(TOPIC, wanted.timestamp), 7)
+        self._replicas.look()
+        offset = response.topics[0].partitions[0].offset  # a deposed leader may find none
+        if offset > wanted.offset and wanted in history.owed_by(leader.host):
+            raise Violation(f"the search for the time of {wanted} finds offset {offset}")
+
+    async def contradiction(self, client: Cluster, node: Node) -> str:
+        """Describe what a broker says wrongly of the topics, or return "". Raises ClientError."""
+        resource = Resource(ResourceType.TOPIC, TOPIC)
+        await client.refresh([TOPIC])
+        described = (await describe_configs(client, [resource], node_id=node.id))[resource]
+        configs = {x.name: x.value for x in described if x.name in self._configs.acknowledged}
+        for directory in await describe_log_dirs(client, [node.id]):
+            for each in directory.replicas:
+                path = f"{simulated_path(directory.path)}/{each.topic}-{each.partition}"
+                if not (each.is_future or node.disk.is_dir(path)):
+                    return f"it lists {path}, which does not exist"
+        count = len(client.topics[TOPIC].partitions)
+        return self._configs.contradiction(configs) or self._partitions.contradiction(count)

@@ -1,0 +1,63 @@
+"""The clients that a seed's features add to any simulation with records or groups."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+from tests.sim.clients import idlers
+from tests.sim.clients.common import GROUP_KEY, TRANSACTION_KEY, until_none
+from tests.sim.clients.operator.operator import Operator
+from tests.sim.faults.age import high_offsets
+from tests.sim.faults.features import AGE, OPERATOR
+
+if TYPE_CHECKING:
+    import trio
+
+    from tests.sim.checks.replicas import Replicas
+    from tests.sim.clients.common import Context
+
+    from .record_storm import RecordStorm
+
+
+class FeatureClients:
+    """Without those features, it does nothing and takes no turn."""
+
+    def __init__(self, storm: RecordStorm, context: Context, replicas: Replicas) -> None:
+        self._storm = storm
+        self._context = context
+        self._replicas = replicas
+        self._is_aged = AGE in storm.features
+        self._operator = None
+        if OPERATOR in storm.features:
+            self._operator = Operator(context, replicas, storm.topic_configs)
+
+    async def prepare(self) -> None:
+        """Create the clients' topics. Call it before the faults."""
+        context = self._context
+        if self._is_aged:
+            wheres = [idlers.WHERE, (CONSUMER_OFFSETS, 0), (TRANSACTION_STATE, 0)]
+            new = [each for each in wheres if each[0] not in context.model.topics]
+            with high_offsets(context.cluster, new):
+                await self._storm.create(context, idlers.TOPIC, 1, {"retention.ms": "5000"})
+                async with context.client() as client:  # this creates the internal topics
+                    for key_type in (GROUP_KEY, TRANSACTION_KEY):
+                        await client.retry(partial(client.coordinator, idlers.PREFIX, key_type))
+                await until_none(lambda: self._replicas.unopened)
+        if self._operator:
+            await self._operator.prepare()
+
+    def start(self, clients: trio.Nursery) -> None:
+        if self._is_aged:
+            clients.start_soon(idlers.come_and_go, self._context)
+        if self._operator:
+            clients.start_soon(self._operator.run)
+
+    async def check(self) -> bool:
+        """Make the last checks, when all replicas are in sync. Return whether that has written."""
+        if self._operator:
+            await self._operator.check()
+        if self._is_aged:
+            await idlers.let_a_week_pass(self._context)
+        return self._is_aged
