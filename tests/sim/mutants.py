@@ -401,8 +401,8 @@ MUTANTS = [
     Mutant(
         "a restarted broker leads before it is registered",
         "kbroker/broker/node/publisher.py",
-        "if state.leader == self._node_id and not self._is_registered():",
-        "if False:",
+        "        self._is_registered = is_registered\n",
+        "        self._is_registered = lambda: True\n",
         nodes=3,
         scenario="test_a_restarted_coordinator_writes_nothing_in_its_old_leader_epoch",
     ),

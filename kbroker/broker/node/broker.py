@@ -3,8 +3,8 @@
     async with Broker(settings) as broker:
         broker.addresses          # clients are served from here on, small coordinators included
 
-Order of the start: addresses (bound, not served yet), log directories, controller, logs that the
-metadata image names, registration, small coordinators, clients, large coordinators. Everything that
+Order of the start: addresses (bound, not served yet), log directories, controller, registration,
+logs that the metadata image names, small coordinators, clients, large coordinators. Everything that
 runs is a task of the nurseries in `_serve`. At the end of the `async with`, requests in flight are
 answered, the logs are flushed and closed, and nothing is left running.
 """

@@ -3,6 +3,11 @@
 `apply` runs when committed records are replayed, before the requests that wait for them are
 answered. A delta may concern thousands of partitions, so other requests are served in between.
 These may see metadata that are ahead of the logs, as clients of Apache Kafka may.
+
+No partition is touched before the image has this process's own registration. Until then the image
+may be any state of the past, and the logs on disk may be far newer. A node without the broker role
+never registers.
+
 Source: BrokerMetadataPublisher.
 """
 
@@ -10,6 +15,7 @@ from __future__ import annotations
 
 import logging
 from dataclasses import replace
+from itertools import chain
 from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
@@ -91,8 +97,7 @@ class Publisher:
         self._isr_keeper = isr_keeper
         self._is_registered = is_registered
         self._news = LeaderNews()
-        # Partitions whose leader is an earlier process of this broker.
-        self._led_before: dict[tuple[bytes, int], None] = {}
+        self._has_caught_up = False
         # Partitions that could not be created for lack of disk space, oldest first.
         self._awaiting_space: dict[tuple[bytes, int], None] = {}
         # Topics whose configuration has changed. None stands for all topics.
@@ -106,28 +111,33 @@ class Publisher:
         a crash, the next start completes the work from the metadata log.
         """
         with trio.CancelScope(shield=True):
-            if delta.topics_deleted:
-                await self._delete_topics(delta.topics_deleted.values())
-            turns = Turns()
-            for resource in delta.configs_changed:
-                await turns.step()
-                self._configs.apply([resource])
-            if self._reconfigured:
-                await self._reconfigure()
+            changed: Mapping[bytes, Iterable[int]] = {}
+            if self._has_caught_up:
+                if delta.topics_deleted:
+                    await self._delete_topics(delta.topics_deleted.values())
+                changed = delta.partitions_changed
+            elif self._is_registered():
+                self._has_caught_up = True
+                changed = {key: topic.partitions for key, topic in image.topics_by_id.items()}
+            await self._configure(delta)
             turns = Turns(ORDINARY_LOGS)
-            for topic_id, indexes in delta.partitions_changed.items():
+            for topic_id, indexes in changed.items():
                 topic = image.topics_by_id[topic_id]
                 for index in sorted(indexes):
                     await turns.step()
                     await self._store.forget_predecessor(topic.name, index)
                     await self._follow(topic, index, image.metadata_version)
-            while self._led_before and self._is_registered():
-                # A controller normally elects anew when a broker registers, so none are left.
-                (topic_id, index), _ = self._led_before.popitem()
-                if topic_id in image.topics_by_id:
-                    await turns.step()
-                    await self._follow(image.topics_by_id[topic_id], index, image.metadata_version)
             self._news.tell(image)
+
+    async def _configure(self, delta: ImageDelta) -> None:
+        """Apply changed configs, including those that went with a deleted topic."""
+        deleted = ((ResourceType.TOPIC, topic.name) for topic in delta.topics_deleted.values())
+        turns = Turns()
+        for resource in chain(deleted, delta.configs_changed):
+            await turns.step()
+            self._configs.apply([resource])
+        if self._reconfigured:
+            await self._reconfigure()
 
     async def open_awaiting_space(self, image: MetadataImage) -> None:
         """Retry opening the logs that hit a full disk, stopping after too many failures."""
@@ -144,21 +154,13 @@ class Publisher:
                 failures += (topic_id, index) in self._awaiting_space
 
     def _state_of(self, topic: TopicImage, index: int) -> PartitionImage:
-        """Return the partition's state, without leadership until this process is registered.
-
-        A crash may have cost the log its tail. New records in the old epoch, such as the abort of a
-        timed-out transaction, would take offsets at which the followers have other records.
-        Truncation by epoch could not detect that.
-        """
+        """Return the partition's state, without leadership if another process has taken this id."""
         state = topic.partitions[index]
         if state.leader == self._node_id and not self._is_registered():
-            self._led_before[topic.topic_id, index] = None
             return replace(state, leader=NO_LEADER, leader_epoch=NO_LEADER_EPOCH)
-        self._led_before.pop((topic.topic_id, index), None)
         return state
 
     async def _follow(self, topic: TopicImage, index: int, metadata_version: int) -> None:
-        was_led_before = (topic.topic_id, index) in self._led_before
         state = self._state_of(topic, index)
         knows_directories = metadata_version >= DIRECTORY_ASSIGNMENT_SINCE
         partition = self._table.get(topic.name, index)
@@ -225,7 +227,7 @@ class Publisher:
             was_leader = partition.is_leader
             if not self._fetchers.is_right(partition, state.leader, state.leader_epoch):
                 await self._fetchers.release(partition)
-            last_leader = self._node_id if was_led_before else partition.leader_id
+            last_leader = partition.leader_id
             partition.apply(state)
             self._news.note(partition, last_leader, topic.partitions[index])
             if knows_directories:
@@ -259,7 +261,6 @@ class Publisher:
                 if self._table.why_missing(topic.name, index) is ErrorCode.KAFKA_STORAGE_ERROR:
                     await turns.step()
                     self._delete_unopened(topic, index, directories)
-            self._configs.changed(ResourceType.TOPIC, topic.name)
             for partition in self._table.remove(topic.name, topic.topic_id):
                 await turns.step()
                 await self._delete(partition, directories)

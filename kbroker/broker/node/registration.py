@@ -116,6 +116,7 @@ class Registration:
         self._beating = trio.CancelScope()
         self._log_once = LogOnce(trio.current_time)
         self._registration: BrokerRegistrationRequest | None = None
+        self._has_replayed_itself = False
         self._says_too_little = False
         self._has_left = False
         self._leaving: trio.CancelScope | None = None
@@ -139,7 +140,7 @@ class Registration:
         """
         self._registration = request
         deadline_s = trio.current_time() + timeout_ms / 1000
-        is_registered = False
+        is_registered, again_s = False, math.inf
         while True:
             pause_s = CATCH_UP_POLL_S
             try:
@@ -150,6 +151,7 @@ class Registration:
                             request.previous_broker_epoch = -1  # then all replicas are distrusted
                     await self._register(request)
                     is_registered = True
+                    again_s = trio.current_time() + self._session_timeout_ms / 1000
                 if damaged:
                     # Apache Kafka's controller would not elect them once the broker is unfenced.
                     await self._assign(self.broker_epoch, damaged)
@@ -157,6 +159,8 @@ class Registration:
                 answer = await self._beat()
                 if answer is not None and not answer.is_fenced:
                     return
+                if trio.current_time() >= again_s and self._is_registration_missing:
+                    is_registered = False
             except RequestError as error:
                 if error.code not in MAY_PASS or trio.current_time() >= deadline_s:
                     raise
@@ -164,6 +168,14 @@ class Registration:
                     log.info("this broker cannot register yet: %s", error)
                 pause_s = REGISTRATION_RETRY_S
             await trio.sleep(pause_s)
+
+    @property
+    def _is_registration_missing(self) -> bool:
+        """Whether this node's metadata lack the registration at the offset that its epoch names.
+
+        That lasts if it was made at a controller with another log, such as one on an empty volume.
+        """
+        return not self._has_replayed_itself and self._applied_offset() >= self.broker_epoch
 
     async def _assign(self, broker_epoch: int, directories: Mapping[Replica, bytes]) -> bool:
         """Return False if the controller refuses. Raises RequestError if that may pass."""
@@ -191,6 +203,7 @@ class Registration:
         (BrokerRegistrationTracker). A broker in controlled shutdown waits until the others have
         seen it, so that triggers a heartbeat, as does a change of cordoned.log.dirs.
         """
+        self._has_replayed_itself = self._has_replayed_itself or self.is_in(image)
         if delta.configs_changed and self._cordoned() != self._reported_cordoned:
             self._urgent.set()
         if any(
@@ -351,7 +364,8 @@ class Registration:
             broker_id=self._node_id,
             broker_epoch=self.broker_epoch,
             current_metadata_offset=self._applied_offset(),
-            want_fence=self._is_stalled(),
+            # The offset alone proves nothing to a controller that has another metadata log.
+            want_fence=self._is_stalled() or not self._has_replayed_itself,
             want_shut_down=want_shut_down,
             offline_log_dirs=list(self._offline),
             cordoned_log_dirs=self._cordoned(),

@@ -42,7 +42,7 @@ def test_a_new_broker_that_gets_a_snapshot_keeps_records_as_the_topics_config_sa
         assert has_fetched_a_snapshot(cluster.node(2))
         await create_on(cluster, [2])  # with retention.ms=-1, for records of 1970
         assert not (await produce(cluster, 2, b"old")).error_code
-        await trio.sleep(60)
+        await trio.sleep(35)  # retention begins 30 s after a start
         assert records_in((await fetch(cluster, 2)).records) == {0: b"old"}
 
     def settings(node_id):

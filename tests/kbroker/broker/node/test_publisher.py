@@ -104,13 +104,12 @@ def offsets(group: OffsetFetchResponseGroup) -> list[int]:
     return [each.committed_offset for topic in group.topics for each in topic.partitions]
 
 
-async def test_a_broker_leads_nothing_before_it_is_registered() -> None:
+async def test_a_broker_opens_no_log_before_it_is_registered() -> None:
     rig = TopicLogs()
     rig.is_registered = False
-    await rig.add_topic()
-    assert rig.partition.leader_id == -1
-    assert rig.partition.log.epochs.latest_epoch is None
+    await rig.add_topic(configs={"retention.ms": "7"})
+    assert not rig.disk.is_dir("/data/t-0")
     rig.is_registered = True
     await rig.publish(ImageDelta())
-    assert rig.partition.leader_id == NODE_ID
+    assert (rig.partition.leader_id, rig.partition.log.config.retention_ms) == (NODE_ID, 7)
     assert rig.partition.log.epochs.latest_epoch == rig.partition.leader_epoch

@@ -320,7 +320,7 @@ def test_a_restarted_coordinator_writes_nothing_in_its_old_leader_epoch() -> Non
         await trio.sleep(5)
         assert not node.is_ready
         assert node.disk.seen(path) == before
-        assert {partition.is_leader for partition in node.partitions} == {False}
+        assert list(node.partitions) == []
         await cluster.ready()
 
     def synced(node_id: int) -> dict[str, str]:
