@@ -12,8 +12,6 @@ from typing import TYPE_CHECKING
 
 from .messages import FetchReply, FetchSnapshotReply, Refusal, UpdateVoterReply, known_by
 from .purgatory import FetchPurgatory
-from .roles import Unattached
-from .transitions import become_unattached, stand_soon
 
 if TYPE_CHECKING:
     from .leader_rules import LeaderRules
@@ -21,7 +19,6 @@ if TYPE_CHECKING:
     from .log import EpochLog
     from .messages import Fetch, FetchSnapshot, Known, UpdateVoter
     from .role_state import RoleState
-    from .timeouts import Timeouts
     from .voter_view import VoterView
     from .voters import ReplicaKey
 
@@ -34,13 +31,11 @@ class LeaderHandlers:
         role_state: RoleState,
         voter_view: VoterView,
         log: EpochLog,
-        timeouts: Timeouts,
         leader_rules: LeaderRules,
     ) -> None:
         self._role_state = role_state
         self._voter_view = voter_view
         self._log = log
-        self._timeouts = timeouts
         self._leader_rules = leader_rules
 
     def on_fetch(self, sender: object, fetch: Fetch, now_ms: int) -> FetchReply | None:
@@ -48,8 +43,6 @@ class LeaderHandlers:
         refusal = self._refusal(fetch.epoch, fetch.replica)
         if fetch.offset < 0 or fetch.last_epoch < 0 or fetch.last_epoch > fetch.epoch:
             refusal = Refusal.INVALID_REQUEST
-        if refusal is Refusal.UNKNOWN_LEADER_EPOCH and fetch.replica.id >= 0:
-            self._overtake(fetch.epoch, now_ms)
         if refusal is not Refusal.NONE or self._role_state.leader_state is None:
             return FetchReply(self._known, refusal)
         return self._serve(self._role_state.leader_state, sender, fetch, now_ms)
@@ -79,17 +72,6 @@ class LeaderHandlers:
             purgatory.park(sender, fetch, now_ms)
             return None
         return purgatory.reply(fetch, watermark)
-
-    def _overtake(self, epoch: int, now_ms: int) -> None:
-        """As the leader of dynamic voters, hold an election above a replica's higher epoch.
-
-        A removed voter may have raised its epoch among others that were removed. No vote request
-        tells the present voters of that, and it could never follow a leader of a lower epoch.
-        """
-        if self._role_state.leader_state is not None and self._voter_view.kraft_version > 0:
-            become_unattached(self._role_state, self._timeouts, epoch, now_ms)
-            assert isinstance(self._role_state.role, Unattached)
-            stand_soon(self._role_state, self._timeouts, self._role_state.role, now_ms)
 
     def on_fetch_snapshot(self, fetch: FetchSnapshot, now_ms: int) -> FetchSnapshotReply:
         refusal = self._refusal(fetch.epoch, fetch.replica)
@@ -124,6 +106,8 @@ class LeaderHandlers:
         if epoch < self._role_state.epoch:
             return Refusal.FENCED_LEADER_EPOCH
         if epoch > self._role_state.epoch:
+            # This leader may have lost its log. If it rose above that epoch, the sender would
+            # follow it, and give up the real metadata.
             return Refusal.UNKNOWN_LEADER_EPOCH
         if self._role_state.leader_state is None:
             return Refusal.NOT_LEADER_OR_FOLLOWER

@@ -56,7 +56,7 @@ class Peers:
             role_state, voter_view, log, requests, config, rng, outbox, follower_rules
         )
         self._vote_handlers = VoteHandlers(role_state, voter_view, log, timeouts, config)
-        self._leader_handlers = LeaderHandlers(role_state, voter_view, log, timeouts, leader_rules)
+        self._leader_handlers = LeaderHandlers(role_state, voter_view, log, leader_rules)
         self._leader_rules = leader_rules
         self._role_state = role_state
         self._requests = requests

@@ -412,19 +412,12 @@ def test_a_leader_does_not_busy_loop_on_a_voter_without_endpoints() -> None:
 # Removed voters whose epoch is above the leader's
 
 
-def test_a_leader_of_dynamic_voters_moves_past_the_epoch_of_a_node_that_cannot_follow_it():
+@pytest.mark.parametrize("key", [KEYS[2], ReplicaKey(-1)])
+def test_a_fetch_with_a_higher_epoch_is_refused_and_does_not_raise_the_leaders(key):
     leads = leader_of(1)
-    reply = leads.ask(Fetch(9, KEYS[2], 0, 0))
-    assert reply.known == Known(9, None)
-    leads.wait()
-    assert (leads.node.is_leader, leads.node.epoch) == (True, 10)
-    assert leads.now_ms < RaftConfig().election_timeout_ms
-
-
-def test_a_reader_with_a_higher_epoch_does_not_depose_the_leader():
-    leads = leader_of(1)
-    assert leads.ask(Fetch(9, ReplicaKey(-1), 0, 0)).refusal is Refusal.UNKNOWN_LEADER_EPOCH
-    assert leads.node.is_leader
+    epoch = leads.node.epoch
+    assert leads.ask(Fetch(9, key, 0, 0)).refusal is Refusal.UNKNOWN_LEADER_EPOCH
+    assert (leads.node.is_leader, leads.node.epoch) == (True, epoch)
 
 
 def test_without_pre_votes_a_candidate_finds_a_leader_that_is_not_among_its_voters():

@@ -47,6 +47,7 @@ if TYPE_CHECKING:
 
 STORM_S = 5.0
 AGAIN_S = 0.1
+STRANDED_S = 1.0  # between two looks for a removed controller that cannot follow
 CALM_S = 90.0  # after the last fault, for clients to finish and all voters to return
 SAME_S = 10.0  # after that, for all nodes to have the same metadata and serve clients
 LISTENER = "CONTROLLER"
@@ -201,6 +202,8 @@ class QuorumStorm(Storm):
             nursery.cancel_scope.deadline = trio.current_time() + CALM_S
             await heal(cluster)
             clients.finish.set()
+            if self.layout.is_dynamic:
+                await self._format_stranded(cluster, clients, quorum)
         if nursery.cancel_scope.cancelled_caught:
             raise Violation(f"clients are not done {CALM_S:g} s after the last fault")
 
@@ -211,6 +214,23 @@ class QuorumStorm(Storm):
         node = cluster.node(fault.node)
         if not quorum.may_lose(node, clients.directories, clients.leaving):
             return
+        await self._start_empty(node, clients)
+
+    async def _format_stranded(self, cluster: SimCluster, clients: Clients, quorum: Quorum) -> None:
+        """Format each removed controller whose epoch is above the leader's, until all are voters.
+
+        As on Apache Kafka, such a node can never follow that leader.
+        """
+        while not clients.has_all_voters:
+            await trio.sleep(STRANDED_S)
+            for node in map(cluster.node, clients.directories):
+                leader, raft = quorum.leader, node.raft
+                if leader is None or raft is None or not leader.may_change_voters:
+                    continue
+                if raft.epoch > leader.epoch and node.id not in leader.voters.ids:
+                    await self._start_empty(node, clients)
+
+    async def _start_empty(self, node: Node, clients: Clients) -> None:
         node.kill()
         node.replace_disk()
         self.format(node)
@@ -258,6 +278,7 @@ class Clients:
         self.finish = trio.Event()
         controllers = layout.with_role("controller")
         self.directories = {i: directory(i, 0) for i in controllers}  # of their disks now
+        self.has_all_voters = False  # at the end
         self.leaving: list[int] = []  # the voter of each removal that may still be applied
         self._cluster = cluster
         self._model = model
@@ -319,6 +340,7 @@ class Clients:
                         each.replica_id: each.replica_directory_id for each in quorum.current_voters
                     }
                     if is_last and voters == self.directories:
+                        self.has_all_voters = True
                         return
                     await self._change(client, voters, is_last=is_last)
             except ClientError:

@@ -91,8 +91,10 @@ class QuorumMember:
                 "found no active controller at %s. A majority of the voters must be running. If "
                 "their addresses have changed, list the new ones in controller.quorum.voters. A "
                 "new quorum without that key needs `kbroker format` with --standalone or "
-                "--initial-controllers",
+                "--initial-controllers. A controller with an epoch below this node's, which is %d, "
+                "is not followed: check that it has not started on an empty volume",
                 ", ".join(f"{host}:{port}" for host, port in controller.quorum_addresses),
+                controller.epoch,
             )
             await trio.sleep(REPORT_S)
 
