@@ -127,7 +127,7 @@ def _assign(
     was_lost = partition.directory_of(broker_id) in (LOST_DIRECTORY, DAMAGED_DIRECTORY)
     broker, former = image.brokers[broker_id], partition.directory_of(broker_id)
     if len(partition.replicas) > 1 and broker.is_replacement(former, directory):
-        change = without_emptied(image, partition, broker_id, change)
+        change = without_emptied(image, f"{topic.name}-{index}", partition, broker_id, change)
         was_lost = True
     accepts = leader_acceptor(
         image, partition, directories=change.directories if is_online and was_lost else None

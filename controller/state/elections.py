@@ -59,7 +59,8 @@ class Change:
     leader_recovery_state: int | None = None
     directories: Mapping[int, bytes] | None = None  # by broker id
     unclean_shutdown: Collection[int] = ()
-    last_known_leader: int | None = None  # replaces one whose replica was emptied
+    last_known_elr: list[int] | None = None  # replaces a last leader whose replica was emptied
+    may_empty_isr: bool = False  # without ELR, an ISR otherwise keeps its last member
     min_isr: int = 1
     elr_enabled: bool = True
 
@@ -122,9 +123,7 @@ class _Decision:
             partition.removing_replicas if change.removing is None else change.removing
         )
         self.elr = list(partition.elr)
-        self.last_known = partition.last_known_elr
-        if change.last_known_leader is not None:
-            self.last_known = [change.last_known_leader]
+        self.last_known = change.last_known_elr or partition.last_known_elr
         self.leader = partition.leader
         self.unclean = False
 
@@ -223,7 +222,7 @@ class _Decision:
         elr = [] if self.unclean or is_over else self.elr
         if elr != old.elr:
             record.eligible_leader_replicas = elr
-        may_set_isr = bool(self.isr) or self._change.elr_enabled
+        may_set_isr = bool(self.isr) or self._change.elr_enabled or self._change.may_empty_isr
         if record.isr is None and may_set_isr and self.isr != old.isr:
             record.isr = self.isr
         if (

@@ -69,3 +69,46 @@ def test_an_unclean_election_takes_an_empty_replica_last(leader):
     cluster.heartbeat(leader)
     cluster.commit([elect(cluster.image, SCHEMA, cluster.image.topics["t"], 0, Election.UNCLEAN)])
     assert partition.leader == leader
+
+
+def forget_history(partition):
+    """Drop what a snapshot does not store."""
+    partition.left_isr = partition.emptied = ()
+
+
+@pytest.mark.parametrize("elr", [0, 1])
+def test_after_a_snapshot_no_replica_is_elected_while_the_best_is_unknown(elr, caplog):
+    cluster, partition = stopped(elr)
+    forget_history(partition)
+    restart_empty(cluster, 1)
+    cluster.heartbeat(2)
+    cluster.heartbeat(3)
+    assert (partition.leader, partition.isr) == (NO_LEADER, [])
+    assert "which of the brokers 2, 3 has the most records" in caplog.text
+
+
+@pytest.mark.parametrize(("elr", "snapshots"), [(0, 1), (1, 1), (1, 2)])
+def test_after_a_snapshot_the_only_replica_that_can_have_records_is_elected(elr, snapshots):
+    cluster, partition = stopped(elr)
+    forget_history(partition)
+    restart_empty(cluster, 1)
+    if snapshots == 2:
+        forget_history(partition)
+    restart_empty(cluster, 2)
+    cluster.heartbeat(3)
+    assert partition.leader == 3
+
+
+def test_a_replica_that_left_the_isr_after_the_snapshot_is_elected_before_an_earlier_one():
+    cluster = Cluster(brokers=3)
+    cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2, 3])]))
+    partition = cluster.image.topics["t"].partitions[0]
+    cluster.heartbeat(2, want_fence=True)
+    forget_history(partition)
+    for broker_id in (3, 1):
+        cluster.heartbeat(broker_id, want_fence=True)
+    cluster.heartbeat(2)
+    restart_empty(cluster, 1)
+    assert partition.leader == NO_LEADER
+    cluster.heartbeat(3)
+    assert partition.leader == 3
