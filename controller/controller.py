@@ -365,8 +365,13 @@ class Controller:
 
     async def _reconfigure(self, row: Reconfiguration, request: Message) -> Message:
         """Change the voter set. Raises RequestError if the change is refused."""
-        driver = self._driver
+        from .voter_changes import Inquiry
+
+        driver, transport = self._driver, self._transport
         change = row.decide(self._quorum_context(), request)
+        if isinstance(change, Inquiry):
+            offer = None if transport is None else await transport.api_versions(change.address)
+            change = change.decide(self._quorum_context(), offer)
         if not driver.can_append:
             raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         driver.change_membership(change.membership)

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
     from .context import DecisionContext, QuorumContext
     from .state.result import Result
-    from .voter_changes import VoterChange
+    from .voter_changes import Inquiry, VoterChange
 
     Decide = Callable[[DecisionContext, Any], Result[Any] | Steps[Result[Any]]]
 
@@ -77,9 +77,9 @@ class Reconfiguration(NamedTuple):
     function: str
 
     @property
-    def decide(self) -> Callable[[QuorumContext, Any], VoterChange]:
+    def decide(self) -> Callable[[QuorumContext, Any], VoterChange | Inquiry]:
         """The decision function, which raises RequestError to refuse a request."""
-        found: Callable[[QuorumContext, Any], VoterChange] = _function(self.function)
+        found: Callable[[QuorumContext, Any], VoterChange | Inquiry] = _function(self.function)
         return found
 
 

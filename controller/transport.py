@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Protocol
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from kbroker.wire.messages.api_versions import ApiVersionsResponse
+
     from .raft.effects import Answer, Ask
     from .raft.voters import Endpoint
 
@@ -24,7 +26,11 @@ class Transport(Protocol):
 
 
 class Lookout(Transport, Protocol):
-    """A Transport that can also see whether another node still listens."""
+    """A Transport that can also see whether another node still listens, and what it serves."""
+
+    async def api_versions(self, address: Endpoint) -> ApiVersionsResponse | None:
+        """Ask an address for ApiVersions. Return None if it does not respond in time."""
+        ...
 
     def look(
         self,

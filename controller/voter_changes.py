@@ -5,19 +5,25 @@ Source: AddVoterHandler, RemoveVoterHandler.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.add_raft_voter import AddRaftVoterResponse
 from kbroker.wire.messages.remove_raft_voter import RemoveRaftVoterResponse
 from kbroker.wire.uuids import uuid_text
 
+from .features import KRAFT_VERSION
 from .raft.voters import Endpoint, ReplicaKey, Voter
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from kbroker.wire.message import Message
     from kbroker.wire.messages.add_raft_voter import AddRaftVoterRequest, Listener
+    from kbroker.wire.messages.api_versions import ApiVersionsResponse
     from kbroker.wire.messages.remove_raft_voter import RemoveRaftVoterRequest
 
     from .context import QuorumContext
@@ -39,8 +45,65 @@ class VoterChange(NamedTuple):
     waits: bool = True
 
 
-def decide_add_raft_voter(context: QuorumContext, request: AddRaftVoterRequest) -> VoterChange:
-    """Add a voter. Raises RequestError if the replica cannot become one, or not yet."""
+class Inquiry(NamedTuple):
+    """An address to ask for ApiVersions before a decision.
+
+    `decide` gets the quorum's state afterwards, and the response, or None if there was none.
+    """
+
+    address: Endpoint
+    decide: Callable[[QuorumContext, ApiVersionsResponse | None], VoterChange]
+
+
+def decide_add_raft_voter(context: QuorumContext, request: AddRaftVoterRequest) -> Inquiry:
+    """Begin to add a voter. Raises RequestError if the replica cannot become one, or not yet.
+
+    The new voter counts for the majority at once. So if it could not vote, even its removal might
+    never be committed.
+    """
+    address = dict(_new_voter(context, request).endpoints)[_voters_listener(context)]
+    return Inquiry(address, partial(_decide_addition, request))
+
+
+def _decide_addition(
+    request: AddRaftVoterRequest, context: QuorumContext, offer: ApiVersionsResponse | None
+) -> VoterChange:
+    node, voter = context.node, _new_voter(context, request)
+    if offer is None:
+        raise RequestError(
+            ErrorCode.REQUEST_TIMED_OUT,
+            "Aborted add voter operation for since API_VERSIONS returned an error "
+            "BROKER_NOT_AVAILABLE",
+        )
+    ranges = {each.name: (each.min_version, each.max_version) for each in offer.supported_features}
+    voter = voter._replace(kraft_versions=ranges.get(KRAFT_VERSION, (0, 0)))
+    aborted = f"Aborted add voter operation for {_key_text(voter.key)} since"
+    if not voter.supports(node.kraft_version):
+        lowest, highest = voter.kraft_versions
+        raise RequestError(
+            ErrorCode.INVALID_REQUEST,
+            f"{aborted} the {KRAFT_VERSION} range (min: {lowest}, max: {highest}) doesn't support "
+            f"the finalized version {node.kraft_version}",
+        )
+    if not _has_caught_up(context, voter.key):
+        raise RequestError(ErrorCode.REQUEST_TIMED_OUT, f"{aborted} it is lagging behind")
+    if not any(each.api_key == ApiKey.VOTE for each in offer.api_keys):
+        raise RequestError(
+            ErrorCode.INVALID_REQUEST, f"{aborted} its endpoint is not a controller's listener"
+        )
+    return VoterChange(
+        node.history.latest.with_voter(voter),
+        AddRaftVoterResponse(error_message=None),
+        waits=request.ack_when_committed,
+    )
+
+
+def _voters_listener(context: QuorumContext) -> str:
+    return context.settings.controller_listener_names[0]
+
+
+def _new_voter(context: QuorumContext, request: AddRaftVoterRequest) -> Voter:
+    """Return the requested voter. Raises RequestError if the quorum cannot take it now."""
     node = context.node
     _check_asked_here(context, request.cluster_id)
     key = _valid_key(
@@ -48,7 +111,7 @@ def decide_add_raft_voter(context: QuorumContext, request: AddRaftVoterRequest) 
         request.voter_directory_id,
         "Add voter request didn't include a valid voter",
     )
-    listener = context.settings.controller_listener_names[0]  # the listener that voters use
+    listener = _voters_listener(context)
     if not any(each.name == listener for each in request.listeners):
         raise RequestError(
             ErrorCode.INVALID_REQUEST,
@@ -62,17 +125,8 @@ def decide_add_raft_voter(context: QuorumContext, request: AddRaftVoterRequest) 
             f"The voter id for {_key_text(key)} is already part of the set of voters "
             f"{_voters_text(node)}.",
         )
-    if not _has_caught_up(context, key):
-        raise RequestError(
-            ErrorCode.REQUEST_TIMED_OUT,
-            f"Aborted add voter operation for {_key_text(key)} since it is lagging behind",
-        )
     endpoints = tuple((each.name, Endpoint(each.host, each.port)) for each in request.listeners)
-    return VoterChange(
-        node.history.latest.with_voter(Voter(key, endpoints)),
-        AddRaftVoterResponse(error_message=None),
-        waits=request.ack_when_committed,
-    )
+    return Voter(key, endpoints)
 
 
 def decide_remove_raft_voter(

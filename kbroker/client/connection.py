@@ -83,6 +83,10 @@ def node_versions(release: Release) -> Mapping[int, tuple[int, int]]:
     return {key: versions for key, versions in found.items() if versions is not None}
 
 
+def api_versions_request() -> ApiVersionsRequest:
+    return ApiVersionsRequest(client_software_name="kbroker", client_software_version="0.1.0")
+
+
 class LoginStream(WatchedStream):
     """A stream on which a connection must log in with SASL after it has negotiated versions."""
 
@@ -228,9 +232,7 @@ class Connection:
         return version
 
     async def _negotiate(self) -> None:
-        request = ApiVersionsRequest(
-            client_software_name="kbroker", client_software_version="0.1.0"
-        )
+        request = api_versions_request()
         for version in (3, 0):
             body = await self._exchange(request, ApiKey.API_VERSIONS, version)
             # An older broker responds in the v0 format, whose first field is the error code.

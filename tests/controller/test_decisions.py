@@ -36,7 +36,8 @@ def test_each_api_in_the_decision_table_has_a_function_with_matching_name_and_ty
         assert row.refusal in (None, api.response)
     elif isinstance(row, Reconfiguration):
         assert row.decide.__name__ == f"decide_{api.module}"
-        assert hints(row.decide) == ["QuorumContext", request, "VoterChange"]
+        assert hints(row.decide)[:2] == ["QuorumContext", request]
+        assert hints(row.decide)[2] in ("VoterChange", "Inquiry")
     else:
         assert row.answer.__name__ == f"answer_{api.module}"
         assert hints(row.answer)[:2] == ["QuorumContext", request]

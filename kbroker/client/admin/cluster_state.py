@@ -6,9 +6,10 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.client.connection import api_versions_request
 from kbroker.client.errors import ClientError, Unsupported, check, error_code
 from kbroker.controller.topic_names import CLUSTER_METADATA
-from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from kbroker.wire.messages.api_versions import ApiVersionsResponse
 from kbroker.wire.messages.describe_cluster import (
     DescribeClusterBroker,
     DescribeClusterRequest,
@@ -172,9 +173,7 @@ async def api_versions(cluster: Cluster, node_id: int | None = None) -> ApiVersi
     """Fetch the API versions and features of a broker, or of any if `node_id` is None."""
 
     async def ask() -> ApiVersionsResponse:
-        request = ApiVersionsRequest(
-            client_software_name="kbroker", client_software_version="0.1.0"
-        )
+        request = api_versions_request()
         if node_id is None:
             response = await cluster.ask_any(request, ApiVersionsResponse)
         else:

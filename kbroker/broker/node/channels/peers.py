@@ -20,6 +20,7 @@ from kbroker.client.connection import (
     REQUEST_TIMEOUT_S,
     Connection,
     accepts,
+    api_versions_request,
     node_versions,
 )
 from kbroker.client.errors import ClientError, Refused
@@ -32,6 +33,7 @@ from kbroker.controller.raft.roles import PRE_VOTE_SINCE
 from kbroker.controller.rpcs.table import BY_QUESTION, BY_REQUEST, question_of
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages.api_versions import ApiVersionsResponse
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
@@ -162,6 +164,21 @@ class Peers:
                 patience_s,
             )
 
+    async def api_versions(self, address: Endpoint) -> ApiVersionsResponse | None:
+        problem = "it does not respond"
+        with trio.move_on_after(self._timeout_s):
+            try:
+                connection = await self._open(address)
+                try:
+                    # The version that opens a connection omits features whose range begins at 0.
+                    return await connection.ask(api_versions_request(), ApiVersionsResponse)
+                finally:
+                    await connection.close()
+            except ClientError as error:
+                problem = str(error)
+        log.info("the node at %s:%d cannot become a voter: %s", *address, problem)
+        return None
+
     # Incoming requests
 
     async def answer_peer(self, request: Message, listener: str, version: int) -> Message:
@@ -265,8 +282,11 @@ class Peers:
         kept = self._idle.pop(lane, None)
         if kept is not None and await kept.is_reusable():
             return kept
+        return await self._open(lane[0])
+
+    async def _open(self, address: Endpoint) -> Connection:
         return await Connection.open(
-            *lane[0],
+            *address,
             self.connect,
             spoken=node_versions(self._release),
             # TLS and a login take several round trips, of which each may be as slow as a request.

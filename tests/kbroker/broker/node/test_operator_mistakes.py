@@ -1,0 +1,268 @@
+"""An operator's mistake with the metadata or the quorum costs no record, as on Apache Kafka."""
+
+import pytest
+import trio
+
+from kbroker.broker.metadata_log.format import InitialVoters
+from kbroker.client.admin import cluster_state, topics
+from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse, Listener
+from tests.sim.simulator.cluster import DATA, simulate
+
+from .replicated import (
+    CONTROLLER,
+    TOPIC,
+    apart,
+    create_on,
+    elect,
+    fetch,
+    in_sync,
+    led,
+    produce,
+    reassign,
+    records_in,
+    values_of,
+)
+from .several import start
+
+METADATA = f"{DATA}/__cluster_metadata-0"
+
+
+async def stop(cluster, *node_ids):
+    for node_id in node_ids:
+        cluster.node(node_id).stop()
+        await cluster.node(node_id).ended()
+
+
+def partition_directories(node):
+    return sorted(each for each in node.disk.list_dir(DATA) if each.startswith(f"{TOPIC}-"))
+
+
+async def move_away_and_back(cluster):
+    await create_on(cluster, [1])
+    for replica in (2, 1):
+        assert await reassign(cluster, 1, [replica]) is ErrorCode.NONE
+        await led(cluster, 1, by=replica)
+        await trio.sleep(1)
+
+
+async def delete_and_create_again(cluster):
+    await create_on(cluster, [1])
+    async with cluster.client(1) as client:
+        await topics.delete_topic(client, TOPIC)
+    await create_on(cluster, [1])
+
+
+@pytest.mark.parametrize("history", [move_away_and_back, delete_and_create_again])
+def test_a_broker_that_fetches_its_metadata_again_does_not_apply_old_states_to_its_logs(history):
+    async def story(cluster):
+        await cluster.ready()
+        await history(cluster)
+        assert not (await produce(cluster, 1, b"kept")).error_code
+        await trio.sleep(5)  # until the directories of deleted replicas are gone
+        await stop(cluster, 1)
+        cluster.node(1).disk.remove_tree(METADATA)
+        await start(cluster, 1)
+        await led(cluster, 1, by=1)
+        assert records_in((await fetch(cluster, 1)).records) == {0: b"kept"}
+        assert partition_directories(cluster.node(1)) == [f"{TOPIC}-0"]
+
+    def settings(node_id):
+        return {
+            **apart(node_id),
+            "controller.quorum.fetch.max.bytes": "1",
+            "log.segment.delete.delay.ms": "0",
+        }
+
+    simulate(story, nodes=CONTROLLER, settings=settings)
+
+
+def test_a_node_that_starts_without_its_broker_role_leaves_its_logs_alone():
+    def settings(node_id):
+        listeners = {"listeners": "PLAINTEXT://node1:9092,CONTROLLER://node1:9093"}
+        combined = {"process.roles": "broker,controller", **listeners}
+        voters = {"controller.quorum.voters": "1@node1:9093"}
+        return voters | (combined if node_id == 1 else {"process.roles": "broker"})
+
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, [1, 2])
+        assert not (await produce(cluster, 1, b"kept")).error_code
+        await stop(cluster, 1)
+        node = cluster.node(1)
+        node.settings |= {"process.roles": "controller", "listeners": "CONTROLLER://node1:9093"}
+        await start(cluster, 1)
+        async with cluster.client(2) as client:
+            await topics.delete_topic(client, TOPIC)
+        await trio.sleep(5)
+        assert list(node.partitions) == []
+        assert values_of(node) == [b"kept"]
+
+    simulate(story, nodes=2, settings=settings)
+
+
+def test_a_process_whose_id_another_has_taken_does_not_lead_in_its_place():
+    async def story(cluster):
+        await cluster.ready(1, 2, CONTROLLER)
+        cluster.network.cut([1], [CONTROLLER])
+        cluster.node(3).settings["node.id"] = "1"
+        await start(cluster, 3)
+        cluster.network.heal()
+        await trio.sleep(5)
+        await create_on(cluster, [1])
+        await trio.sleep(1)
+        assert not (await produce(cluster, 3, b"a")).error_code
+        assert (await produce(cluster, 1, b"a")).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+    simulate(story, nodes=CONTROLLER, settings=apart, started=[1, 2, CONTROLLER])
+
+
+# A dynamic quorum: node 1 is a broker, 2 the only voter, and 3 a controller that does not vote.
+
+BROKER, VOTER, SPARE = 1, 2, 3
+
+
+def dynamic(node_id):
+    quorum = {"controller.quorum.bootstrap.servers": f"node{VOTER}:9093"}
+    if node_id == BROKER:
+        return {"process.roles": "broker", **quorum}
+    return {
+        "process.roles": "controller",
+        "listeners": f"CONTROLLER://node{node_id}:9093",
+        **quorum,
+    }
+
+
+def directory(node_id):
+    return b"directory of %3d" % node_id
+
+
+def format_dynamic(node, directory_id=None):
+    directory_id = directory_id or directory(node.id)
+    key = ReplicaKey(node.id, directory_id)
+    voter = Voter(key, (("CONTROLLER", Endpoint(node.name, 9093)),))
+    node.format(InitialVoters(VoterSet({VOTER: voter} if node.id == VOTER else {}), directory_id))
+
+
+@pytest.mark.parametrize("restarts_broker", [False, True])
+def test_a_broker_does_not_join_a_controller_that_started_on_an_empty_volume(
+    restarts_broker, caplog
+):
+    async def story(cluster):
+        broker, controller = cluster.node(BROKER), cluster.node(VOTER)
+        for _ in range(3):  # each start raises the quorum's epoch
+            await cluster.ready(BROKER, VOTER)
+            await stop(cluster, VOTER)
+            await start(cluster, VOTER)
+        await create_on(cluster, [BROKER])
+        assert not (await produce(cluster, BROKER, b"kept")).error_code
+        await stop(cluster, *[BROKER] * restarts_broker, VOTER)
+
+        controller.disk.rename(DATA, "/real")
+        controller.disk.make_dir(DATA)
+        format_dynamic(controller, b"the empty volume")
+        await start(cluster, VOTER)
+        if restarts_broker:
+            broker.start()
+        await trio.sleep(7)
+        assert not controller.image.is_active(BROKER)
+        assert broker.is_running
+        assert not restarts_broker or "an epoch below this node's" in caplog.text
+
+        await stop(cluster, VOTER)
+        controller.disk.remove_tree(DATA)
+        controller.disk.rename("/real", DATA)
+        await start(cluster, VOTER)
+        await cluster.ready(BROKER)
+        await led(cluster, BROKER, by=BROKER)
+        assert records_in((await fetch(cluster, BROKER)).records) == {0: b"kept"}
+
+    simulate(story, nodes=2, settings=dynamic, prepare=format_dynamic)
+
+
+async def add_voter(cluster, node_id, port):
+    request = AddRaftVoterRequest(
+        cluster_id=None,
+        timeout_ms=5000,
+        voter_id=node_id,
+        voter_directory_id=directory(node_id),
+        listeners=[Listener(name="CONTROLLER", host=f"node{node_id}", port=port)],
+    )
+    async with cluster.client(BROKER) as client:
+        response = await client.ask_any(request, AddRaftVoterResponse)
+        quorum = await cluster_state.describe_quorum(client)
+    return ErrorCode(response.error_code), [each.replica_id for each in quorum.current_voters]
+
+
+@pytest.mark.parametrize(
+    ("node_id", "port", "trouble", "code"),
+    [
+        pytest.param(SPARE, 9093, "kill", ErrorCode.REQUEST_TIMED_OUT, id="stopped"),
+        pytest.param(SPARE, 9093, "pause", ErrorCode.REQUEST_TIMED_OUT, id="frozen"),
+        pytest.param(SPARE, 9099, None, ErrorCode.REQUEST_TIMED_OUT, id="wrong port"),
+        pytest.param(BROKER, 9093, None, ErrorCode.REQUEST_TIMED_OUT, id="broker"),
+        pytest.param(BROKER, 9092, None, ErrorCode.INVALID_REQUEST, id="broker's own port"),
+    ],
+)
+def test_a_node_that_cannot_vote_is_not_added_to_the_voters(node_id, port, trouble, code):
+    async def story(cluster):
+        await cluster.ready()
+        await trio.sleep(2)
+        if trouble:
+            getattr(cluster.node(node_id), trouble)()
+        assert await add_voter(cluster, node_id, port) == (code, [VOTER])
+        await create_on(cluster, [BROKER])  # the quorum still commits
+
+    simulate(story, nodes=3, settings=dynamic, prepare=format_dynamic)
+
+
+def test_of_two_simultaneous_requests_for_a_running_controller_one_adds_it():
+    async def story(cluster):
+        await cluster.ready()
+        await trio.sleep(2)
+        codes = []
+
+        async def add():
+            codes.append((await add_voter(cluster, SPARE, 9093))[0])
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(add)
+            nursery.start_soon(add)
+        assert codes.count(ErrorCode.NONE) == 1
+        assert await add_voter(cluster, SPARE, 9093) == (ErrorCode.DUPLICATE_VOTER, [VOTER, SPARE])
+
+    simulate(story, nodes=3, settings=dynamic, prepare=format_dynamic)
+
+
+@pytest.mark.parametrize("release", ["4.4", "3.9"], ids=["with ELR", "without ELR"])
+def test_no_empty_replica_leads_after_a_snapshot_has_forgotten_which_are_empty(release, caplog):
+    async def restart_empty(cluster, node_id):
+        cluster.node(node_id).replace_disk()
+        await start(cluster, node_id)
+        await trio.sleep(5)
+
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, [1, 2, 3])
+        assert not (await produce(cluster, 1, b"kept")).error_code
+        await stop(cluster, 2, 3, 1)
+        await restart_empty(cluster, 2)
+        await stop(cluster, CONTROLLER)
+        await start(cluster, CONTROLLER)
+        await restart_empty(cluster, 1)
+        await start(cluster, 3)
+        await trio.sleep(5)
+        assert values_of(cluster.node(3)) == [b"kept"]
+        assert "t-0 has lost its last leader's disk" in caplog.text
+
+        assert await reassign(cluster, 3, [3, 1, 2]) is ErrorCode.NONE  # as the warning advises
+        assert await elect(cluster, 3, cluster_state.ElectionType.UNCLEAN) is ErrorCode.NONE
+        await in_sync(cluster, 3, 3)
+        assert [values_of(cluster.node(each)) for each in (1, 2, 3)] == [[b"kept"]] * 3
+
+    def settings(node_id):
+        snapshots = {"metadata.log.max.record.bytes.between.snapshots": "1"}
+        return {**apart(node_id), **snapshots, "kbroker.release": release}
+
+    simulate(story, nodes=CONTROLLER, settings=settings)
