@@ -32,7 +32,6 @@ from kbroker.controller.features import UnsupportedLevel
 from kbroker.controller.topic_names import InvalidStoredName
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import (
-    CorruptBatch,
     DiskFull,
     OutOfInodes,
     StorageError,
@@ -101,6 +100,7 @@ class Broker:
         self._network = network or socket_network(config)
         self._on_assembled = on_assembled
         self._is_abandoned = False
+        self._metadata_dir = ""  # once the node is being opened
         self._rng = rng or random.SystemRandom()
         self._parts: Parts | None = None  # once the node is open
         self._authentication: NodeAuthentication | None = None
@@ -116,7 +116,7 @@ class Broker:
                 if isinstance(each, StartupError):
                     raise each from None
                 if isinstance(each, StorageError):
-                    raise StartupError(_start_sentence(each)) from each
+                    raise StartupError(self._damage_text(each) or _start_sentence(each)) from each
                 if isinstance(each, UnsupportedLevel | InvalidStoredName):
                     raise StartupError(f"{each}.") from each
                 if isinstance(each, RequestError) and each.code is ErrorCode.KAFKA_STORAGE_ERROR:
@@ -142,10 +142,16 @@ class Broker:
             for each in causes:
                 if isinstance(each, StorageError):
                     # The metadata log or the last log directory has failed.
-                    raise BrokerStopped(_sentence(each)) from each
+                    raise BrokerStopped(self._damage_text(each) or f"{each}.") from each
                 if isinstance(each, DirectoryNotTold | InvalidStoredName):
                     raise BrokerStopped(f"{each}.") from each
             raise
+
+    def _damage_text(self, error: StorageError) -> str | None:
+        from .directories.refusals import damaged_metadata_text
+
+        text = damaged_metadata_text(error, self._config, self._metadata_dir)
+        return text and f"{text}."
 
     async def wait_loaded(self) -> None:
         """Wait until all groups and transactions are loaded."""
@@ -235,6 +241,7 @@ class Broker:
         if paths is None:
             path = make_data_directory(stack, self._disk)
             paths = LogPaths([path], config.metadata_log_dir or path)
+        self._metadata_dir = paths.metadata
         connect: Connect = self._network.open_stream
         if self._authentication is not None:
             connect = self._authentication.secure(connect, config.controller_listener_names[0])
@@ -435,15 +442,11 @@ def _check_names(config: BrokerConfig) -> None:
 
 def _start_sentence(error: StorageError) -> str:
     if isinstance(error, OutOfInodes):
-        return f"{error}. Delete 100 files of any size on that disk, and start again."
+        return (
+            f"{error}. Delete 100 files outside the log directories on that disk, and start again."
+        )
     if is_out_of_space(error):
         return f"{error}. Free 10 MB on that disk, and start again."
-    return _sentence(error)
-
-
-def _sentence(error: StorageError) -> str:
-    if isinstance(error, CorruptBatch):
-        return f"the metadata log is damaged: {error}."
     return f"{error}."
 
 

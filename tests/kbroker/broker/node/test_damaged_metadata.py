@@ -27,7 +27,7 @@ def flip_a_bit(disk):
     disk.write_file_atomic(SEGMENT, bytes(content))
 
 
-@pytest.mark.parametrize("damage", [cut_off])
+@pytest.mark.parametrize("damage", [cut_off, flip_a_bit])
 @pytest.mark.parametrize(
     ("nodes", "settings", "condition"),
     [
