@@ -91,7 +91,10 @@ def _warn(spec: TopicSpec, stored: _Stored, address: tuple[str, int]) -> None:
         log.warning("topic %s exists and is left unchanged: %s. %s", spec.name, difference, advice)
 
     delete = command("topics", "delete", spec.name)
-    recreate = f"To apply that, delete the topic with its records, and start again: {delete}"
+    recreate = (
+        "To apply that, delete the topic with its records, which `kbroker topics describe` counts, "
+        f"and start again: {delete}"
+    )
     if spec.partitions is not None and spec.partitions != stored.partitions:
         grow = command("topics", "alter", spec.name, "--partitions", str(spec.partitions))
         warn(

@@ -72,7 +72,7 @@ async def _unwritten_topics(cluster: Cluster, seed: Seed) -> list[str]:
         elif ends == await _offsets(cluster, topic, BEGINNING):
             logger.warning(_EXPIRED, topic)
         elif topic in seed.records:
-            skipped.append(topic)
+            skipped.append(f"{topic} (offsets used: {count:,}, in the seed: {needed:,})")
     if skipped:
         logger.warning(_SKIPPED, ", ".join(skipped))
     return unwritten

@@ -88,7 +88,8 @@ def test_a_restart_names_the_topics_whose_records_are_not_written(tmp_path, capl
             values = [each.value for topic in topics for each in kafka.records(topic)]
     assert values == [b"ab", b"ab", b"abc"]
     (line,) = (each for each in caplog.messages if "not written" in each)
-    assert "already have records: a, b. " in line
+    facts = "(offsets used: 1, in the seed: 1)"
+    assert f"already have records: a {facts}, b {facts}. " in line
 
 
 TOO_LARGE = {"value": "v" * 2000}
@@ -114,7 +115,7 @@ def test_the_start_after_a_failed_seed_says_that_it_is_incomplete(
         pass
     (line,) = (each for each in caplog.messages if "incomplete" in each)
     assert line.startswith(f"The seed is incomplete: topic 't' has only {amounts} offsets")
-    assert "already have records: whole. " in caplog.text
+    assert "already have records: whole (offsets used: " in caplog.text
 
 
 @pytest.mark.parametrize(
