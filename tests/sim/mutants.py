@@ -68,6 +68,50 @@ class Mutant(NamedTuple):
 
 MUTANTS = [
     Mutant(
+        "a broker that gets a metadata snapshot ignores dynamic configs",
+        "kbroker/broker/node/assembly.py",
+        "lambda: image.configs",
+        "lambda kept=image.configs: kept",
+        nodes=3,
+    ),
+    Mutant(
+        "a broker that fetches its metadata again carries out each old state",
+        "kbroker/broker/node/publisher.py",
+        "self._has_caught_up = False",
+        "self._has_caught_up = True",
+        nodes=3,
+    ),
+    Mutant(
+        "a controller on an empty volume rises above the epoch of its brokers",
+        "controller/raft/leader_handlers.py",
+        "        if fetch.offset < 0 or",
+        "        if refusal is Refusal.UNKNOWN_LEADER_EPOCH and self._role_state.leader_state:\n"
+        "            from .transitions import become_unattached, stand_soon\n"
+        "            state, timeouts = self._role_state, self._leader_rules._timeouts\n"
+        "            become_unattached(state, timeouts, fetch.epoch, now_ms)\n"
+        "            stand_soon(state, timeouts, state.role, now_ms)\n"
+        "        if fetch.offset < 0 or",
+        nodes=3,
+    ),
+    Mutant(
+        "a voter is added although it does not respond to ApiVersions",
+        "controller/voter_changes.py",
+        "    if offer is None:\n",
+        "    if offer is None and _has_caught_up(context, voter.key):\n"
+        "        voters = node.history.latest.with_voter(voter)\n"
+        "        return VoterChange(voters, AddRaftVoterResponse())\n"
+        "    if offer is None:\n",
+        nodes=3,
+    ),
+    Mutant(
+        "after a metadata snapshot, an emptied replica may succeed an emptied leader",
+        "controller/state/emptied_replicas.py",
+        "if known else candidates",
+        "if known else candidates[:1]",
+        nodes=4,
+        storm="aimed",
+    ),
+    Mutant(
         "a replica appends to a full segment until its leader epochs are saved",
         "storage/log/unified_log.py",
         "if is_due and active",

@@ -62,7 +62,7 @@ def test_a_replica_with_an_invalid_empty_batch_is_deleted_only_if_the_damage_was
         if damage is None:  # as if the broker had written it
             node.disk.put(FIRST_SEGMENT, batch[:-1] + b"x")
         else:
-            life._damages.inflict(node, damage, AtFirstSegment())
+            life.damages.inflict(node, damage, AtFirstSegment())
         replica = replicas.history_of(("t", 0)).replicas[1]
         assert replica.files.invalid_from == 0
         assert not replica.destroyed

@@ -138,6 +138,9 @@ class History:
             check_warned(self, replica)
             if partition.log_end_offset >= self.end_offset:
                 replica.has_lost_end = False
+                replica.is_emptied &= not (
+                    self.state and self.state.leader >= 0 and replica.node.id in self.state.isr
+                )
         for leader, partition in serving:
             if partition.is_leader and partition.leader_epoch == elections.epoch:
                 elections.check_eligible(leader, partition, serving)
@@ -206,10 +209,15 @@ class History:
             for each in leader.files.records
             if self.end_offset <= each.offset < end_offset and not each.is_corrupt
         ]
+        # After a lost end, a replica may start above the new records. As in Apache Kafka, it stays
+        # there if the leader's log has passed that offset by its next fetch.
+        starts = [x.start_offset for x in self.replicas.values() if not x.is_discarded]
+        start_offset = max(starts, default=0) if self.rewinds else 0
         for record in sorted(new, key=lambda each: each.offset):
             self._committed[record.offset] = record
             self.ever_committed.add(record)
-            self.needed.add(record)
+            if record.offset >= start_offset:
+                self.needed.add(record)
             self._has_transactions |= record.transaction_of is not None
             if self.is_compacted:
                 self._release_superseded(record)

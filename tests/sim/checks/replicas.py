@@ -24,6 +24,7 @@ from .history import History
 from .losses import Cause, forget_losses, note_fault, note_start, note_warning
 from .model import Model, Violation
 from .quorum import LOG as METADATA_LOG
+from .removals import place_of
 from .stored import SEGMENT, SWAPPED
 
 if TYPE_CHECKING:
@@ -55,6 +56,7 @@ class Replicas(Observer):
         self.histories: dict[Key, History] = {}
         self.on_truncation: Callable[[History, Replica], None] | None = None
         self.metadata_offset = -1  # of the newest metadata so far
+        self.unregistered: list[Node] = []  # the nodes that the newest metadata lack
         self._cluster = cluster
         self._model = model or Model(str)
         self._by_name: dict[tuple[int, str], tuple[History, Replica]] = {}
@@ -115,6 +117,7 @@ class Replicas(Observer):
             image = None  # the nodes that knew more have died
         elif image is not None:
             self.metadata_offset = image.offset
+            self.unregistered = [x for x in self._cluster.nodes if x.id not in image.brokers]
         try:
             for key, history in self.histories.items():
                 if only in (None, history):
@@ -142,6 +145,7 @@ class Replicas(Observer):
             history.elections.note_state(topic.partitions[key[1]])
         for replica in history.replicas.values():
             replica.is_changed |= replica.node.observer is not self
+            replica.is_suspect |= replica.node in self.unregistered
             is_deleted = image is not None and topic is None
             replica.is_discarded |= is_deleted or bool(
                 replica.partition and replica.partition.removed
@@ -180,6 +184,8 @@ class Replicas(Observer):
     # Events of the nodes
 
     def before_call(self, node: Node, operation: str, path: str) -> None:
+        if place := place_of(node, operation, path):
+            self._model.count(place)
         directory, _, name = path.rpartition("/")
         if directory == METADATA_LOG and operation == "append":
             self._check_new_leaders()
@@ -253,6 +259,23 @@ class Replicas(Observer):
                 replica.is_suspect, replica.is_bystander = True, False
             elif directory is not None:
                 replica.is_bystander = not replica.is_suspect
+
+    @contextmanager
+    def loss_of(self, node: Node, log_dirs: list[str]) -> Iterator[None]:
+        """Learn what the block changes on a stopped node, which loses these log directories."""
+        lost = [
+            replica
+            for _, replica in self._on(node)
+            if replica.files.directory.rpartition("/")[0] in log_dirs
+        ]
+        with self.fault(node, Cause.UNNOTICED):
+            yield
+        for _, replica in self._on(node):
+            # As in Apache Kafka, a stop counts as clean only if each directory has a record of it.
+            replica.is_suspect, replica.is_bystander = True, False
+            forget_losses(replica)
+        for replica in lost:
+            replica.is_emptied = replica.was_emptied = True
 
     def note_side_damage(self, node: Node, kind: str) -> None:
         """Note that a stopped node's side files of this kind are damaged."""

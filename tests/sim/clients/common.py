@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
     from kbroker.client.group_member import GroupConsumer
     from tests.sim.checks.model import Model, Where
+    from tests.sim.faults.mistakes import Mistakes
     from tests.sim.simulator.cluster import SimCluster
 
 ANSWER_S = 10.0  # the request timeout
@@ -74,6 +75,7 @@ class Context:
         self.model = model
         self.finish = finish
         self.lulls = Lulls(())
+        self.mistakes: Mistakes | None = None
         self._asked = 0
         self._epochs: dict[Where, int] = {}  # the latest leader epochs that clients know
 

@@ -40,6 +40,11 @@ class Damages:
         damage = "from a run" if node.is_running else "from a stop"
         self._older.setdefault(node, {})[damage] = node.disk.files(DATA)
 
+    def forget(self, node: Node) -> None:
+        """Forget the copies of a node's files, because its disk was replaced."""
+        self._older.pop(node, None)
+        self._originals.pop(node, None)
+
     def inflict(self, node: Node, damage: str, rng: Random) -> None:
         """Damage a stopped node in one of the ways of DAMAGES, if it has such files."""
         assert not node.is_running

@@ -13,6 +13,7 @@ AUTHORIZER = "authorizer"
 FULL_DISK = "full disk"
 AGE = "age"  # see `age.py`
 OPERATOR = "operator"  # see `clients/operator/`
+MISTAKES = "mistakes"  # see `mistakes.py`
 RANDOM_TURNS = "random turns"  # every kind of simulation can have it
 SHARE = 0.5  # of the seeds, for each feature
 

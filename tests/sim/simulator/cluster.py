@@ -29,13 +29,14 @@ from kbroker.broker.metadata_log import log as metadata_log
 from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.directories.formatting import format_node
 from kbroker.broker.node.directories.log_paths import LogPaths
-from kbroker.broker.node.errors import BrokerStopped
+from kbroker.broker.node.errors import BrokerStopped, StartupError
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.client.cluster import connect
 from kbroker.config import BrokerConfig
 from kbroker.controller.features import levels_of
 from kbroker.storage.errors import DiskError
 from kbroker.turns.driver import Turns
+from kbroker.wire.errors import ErrorCode, RequestError
 
 from .disk import PowerLoss, SimDisk
 from .hosts import Wires
@@ -73,6 +74,7 @@ CALL_S = (0.000002, 0.00002)
 LIMIT_S = 3600.0
 PAUSING_SHARES = (0.1, 0.5, 1)  # of the steps that end their turn; a seed draws one
 NODE_WAIT_S = 120.0  # for a start or an end; a broker gives up its registration after 60 s
+UNREGISTERED = (ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_REGISTERED)
 NOTICE_S = (
     0.5  # in which a process may still react to the error of a full disk that has space again
 )
@@ -213,6 +215,7 @@ class Node:
         self.errors: list[BaseException] = []  # of processes that ended by themselves
         # For each of them, the texts of the disk's errors that lasted when it stopped serving.
         self.disk_errors: dict[BaseException, tuple[str, ...]] = {}
+        self.may_lose_registration = False  # by an operator's mistake, which ends a start
         self.is_ready = False
         self.look_s = 1e-6
         self._world = world
@@ -274,12 +277,12 @@ class Node:
         self.disk.before_call = partial(observer.before_call, self)
         self.disk.after_write = partial(observer.after_write, self)
 
-    def format(self, initial: InitialVoters) -> None:
+    def format(self, initial: InitialVoters, log_dir: str = DATA) -> None:
         """Format an empty disk for a dynamic quorum."""
         config = BrokerConfig({"node.id": str(self.id), **self.settings})
         format_node(
             self.disk,
-            LogPaths([DATA], DATA),
+            LogPaths([log_dir], log_dir),
             config,
             cluster_id=self.cluster_id,
             features=levels_of(config.release).fresh,
@@ -295,8 +298,8 @@ class Node:
         self.disk.remove_tree(DATA)
         self.disk.make_dir(DATA)
 
-    def start(self) -> None:
-        """Start a new process on the data that the disk holds."""
+    def start(self, settings: Mapping[str, str] | None = None) -> None:
+        """Start a new process on the data that the disk holds. `settings` are for this one only."""
         assert not self.is_running, f"{self.name} runs"
         self._world.note(f"{self.name} starts")
         self.observer.before_start(self)
@@ -307,18 +310,20 @@ class Node:
         self._stopping = trio.Event()
         if self._host.is_off:
             self._host.power_on()
+        serve = partial(self._serve, settings or {})
         self.process = Process(
-            self._world, self.name, self._serve, look_s=self.look_s, on_end=self._ended
+            self._world, self.name, serve, look_s=self.look_s, on_end=self._ended
         )
         self._host.process = self.process
 
-    async def _serve(self) -> None:
+    async def _serve(self, settings: Mapping[str, str]) -> None:
         config = BrokerConfig(
             {
                 "listeners": f"PLAINTEXT://{self.name}:{PORT}",
                 "node.id": str(self.id),
                 "log.index.size.max.bytes": "4096",
                 **self.settings,
+                **settings,
             }
         )
         broker = self.broker = Broker(
@@ -380,6 +385,8 @@ class Node:
 
     def is_excused(self, error: BaseException) -> bool:
         """Return whether one of `errors` names an error that was injected, and had not passed."""
+        if isinstance(error, StartupError) and self.may_lose_registration:
+            return any(str(RequestError(code)) in str(error) for code in UNREGISTERED)
         return isinstance(error, BrokerStopped) and any(
             text in str(error) for text in self.disk_errors[error]
         )

@@ -19,10 +19,10 @@ from tests.sim.checks import audit
 from tests.sim.clients.common import Context
 from tests.sim.clients.producer import Producer
 from tests.sim.faults.aimed import CONTROLLER, MOMENTS, Moments, aimed_faults_of, strike
-from tests.sim.faults.drawn import STORM_S, befall
+from tests.sim.faults.drawn import STORM_S
 from tests.sim.faults.features import AUTHORIZER
 
-from .record_storm import OF_A_CLUSTER, PARTITIONS, TRANSFERS, RecordStorm
+from .record_storm import OF_A_CLUSTER, PARTITIONS, TRANSFERS, RecordStorm, inject
 
 if TYPE_CHECKING:
     from tests.sim.checks.audit import Expected
@@ -55,13 +55,9 @@ class AimedStorm(RecordStorm):
         wanted = audit.OF_RECORDS | audit.OF_TRANSACTIONS | audit.OF_AUTHORIZER | audit.OF_FEATURES
         return wanted | audit.of_replicas("ordinary", "internal")
 
-    def settings_of(self, node_id: int) -> dict[str, str]:
-        settings = super().settings_of(node_id)
-        settings["controller.quorum.voters"] = f"{CONTROLLER}@node{CONTROLLER}:9093"
-        if node_id != CONTROLLER:
-            settings["process.roles"] = "broker"
-            settings["listeners"] = f"PLAINTEXT://node{node_id}:9092"
-        return settings
+    @property
+    def voters(self) -> tuple[int, ...]:
+        return (CONTROLLER,)
 
     async def happen(self, cluster: SimCluster, model: Model) -> None:
         await cluster.ready()
@@ -97,7 +93,7 @@ class AimedStorm(RecordStorm):
                     if fault.kind in MOMENTS:
                         faults.start_soon(strike, cluster, moments, fault)
                     else:
-                        faults.start_soon(befall, cluster, fault)
+                        faults.start_soon(inject, context, fault)
 
 
 async def create_on(

@@ -251,6 +251,9 @@ class Member:
         code = ErrorCode(number)
         if code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH):
             raise Removed
+        # As in Apache Kafka, a group without members and offsets is deleted when expiry next runs.
+        if code is ErrorCode.GROUP_ID_NOT_FOUND and not self._context.model.commits_of(GROUP):
+            raise Removed
         if code.retriable or code is ErrorCode.STALE_MEMBER_EPOCH:
             raise TryAgain
         if code is not ErrorCode.NONE:

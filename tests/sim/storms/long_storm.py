@@ -30,7 +30,9 @@ from tests.sim.faults.age import high_offsets
 from tests.sim.faults.aimed import CONTROLLER
 from tests.sim.faults.damage import DAMAGES, Damages
 from tests.sim.faults.drawn import SLOW_SYNC_S, Fault, befall, end_process
-from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS, FULL_DISK
+from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS, FULL_DISK, MISTAKES
+from tests.sim.faults.mistakes import KINDS as MISTAKE_KINDS
+from tests.sim.faults.mistakes import Mistakes
 from tests.sim.simulator.cluster import SYNC_S
 
 from .aimed_storm import AimedStorm, create_on
@@ -162,10 +164,14 @@ class LongStorm(AimedStorm):
         context = Context(cluster, model, trio.Event(), self.features)
         replicas = Replicas(cluster, model)
         life = _Life(cluster, replicas, model)
+        mistakes = Mistakes(context, replicas, self.voters, life.start, life.damages.forget)
+        context.mistakes = mistakes
         rng = cluster.world.rng("topics")
         await cluster.ready()
         async with trio.open_nursery() as watchers:
             watchers.start_soon(replicas.watch)
+            if MISTAKES in self.features:
+                watchers.start_soon(mistakes.watch)
             features = FeatureClients(self, context, replicas)
             await features.prepare()
             with high_offsets(cluster, [(TOPICS[0], 0)] if AGE in self.features else []):
@@ -183,7 +189,8 @@ class LongStorm(AimedStorm):
                     work.start_soon(move_replicas, context, (TOPICS[0], 0), 2, moved, 15.0)
                 async with trio.open_nursery() as faults:
                     for fault in self.all_faults:
-                        faults.start_soon(life.undergo, fault)
+                        is_mistake = fault.kind in MISTAKE_KINDS
+                        faults.start_soon(mistakes.make if is_mistake else life.undergo, fault)
                 with trio.move_on_after(CALM_S) as calm:
                     await life.recover()
                     for client in clients:
@@ -240,7 +247,7 @@ class _Life:
         self._cluster = cluster
         self._replicas = replicas
         self._model = model
-        self._damages = Damages(replicas, model)
+        self.damages = Damages(replicas, model)
         self._truncated: list[tuple[History, Replica]] = []
         self._has_truncated = trio.Event()
         replicas.on_truncation = self._note_truncation
@@ -274,7 +281,7 @@ class _Life:
         elif kind == "full disk":
             await self._fill_disk(node, fault.for_s, rng)
         else:
-            self._damages.keep_copy(node)
+            self.damages.keep_copy(node)
             await befall(self._cluster, Fault(0.0, kind, fault.for_s, node.id))
 
     async def _fill_disk(self, node: Node, for_s: float, rng: Random) -> None:
@@ -287,7 +294,7 @@ class _Life:
         self._model.count("fault: a full disk refuses a write", times=bool(disk.refused))
         await node.settled()
         if len(node.errors) > earlier_errors:
-            await self._start(node)
+            await self.start(node)
 
     async def _next(self, moment: str) -> list[tuple[History, Replica]]:
         """Wait until some replicas are in this state, and return them."""
@@ -319,13 +326,13 @@ class _Life:
         others = [each for each in BROKERS if each != node.id]
         is_isolated = bool(damage) and rng.random() < 0.5  # which delays its return to the ISR
         if damage:
-            self._damages.inflict(node, damage, rng)
+            self.damages.inflict(node, damage, rng)
         elif fault.kind == "stop" and rng.random() < 0.3:
-            self._damages.keep_copy(node)
+            self.damages.keep_copy(node)
         await trio.sleep(fault.for_s)
         if is_isolated:
             self._cluster.network.cut([node.id], others)
-        await self._start(node)
+        await self.start(node)
         if is_isolated:
             await trio.sleep(rng.uniform(0, 3))
             self._cluster.network.reconnect([node.id], others)
@@ -342,7 +349,7 @@ class _Life:
                 await trio.sleep(LOOK_S)
         disk.sync_s = SYNC_S
 
-    async def _start(self, node: Node) -> None:
+    async def start(self, node: Node) -> None:
         """Start a node unless it runs. If it refuses damaged side files, restore them."""
         if node.is_running:
             return
@@ -351,13 +358,13 @@ class _Life:
         await node.settled()
         if node.lives != life:
             return
-        if node.is_ready and self._replicas.unopened_on(node) and self._damages.may_refuse(node):
+        if node.is_ready and self._replicas.unopened_on(node) and self.damages.may_refuse(node):
             node.stop()
             await node.ended()
         if node.is_ready:
-            self._damages.accept(node)
-        elif not node.is_running and node.lives == life and self._damages.restore(node):
-            await self._start(node)
+            self.damages.accept(node)
+        elif not node.is_running and node.lives == life and self.damages.restore(node):
+            await self.start(node)
 
     async def recover(self) -> None:
         """End all faults. Delete the replicas whose invalid bytes no start has found."""
@@ -365,16 +372,16 @@ class _Life:
         cluster.network.heal()
         for node in reversed(cluster.nodes):
             node.resume()
-            await self._start(node)
+            await self.start(node)
         await cluster.ready()
         await trio.sleep(WARM_UP_S)
         for history in list(self._replicas.histories.values()):
             for replica in history.replicas.values():
-                if self._damages.has_left_invalid(replica):
+                if self.damages.has_left_invalid(replica):
                     replica.node.stop()
                     await replica.node.ended()
-                    self._damages.remove_invalid(replica.node, replica.files.directory)
-                    await self._start(replica.node)
+                    self.damages.remove_invalid(replica.node, replica.files.directory)
+                    await self.start(replica.node)
         await cluster.ready()
 
 

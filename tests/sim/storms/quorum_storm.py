@@ -14,16 +14,12 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 import trio
 
-from kbroker.broker.metadata_log.format import InitialVoters
 from kbroker.client.admin import cluster_state
 from kbroker.client.errors import ClientError, error_code
 from kbroker.common.releases.release import RELEASES
-from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_raft_voter import (
-    AddRaftVoterRequest,
     AddRaftVoterResponse,
-    Listener,
 )
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.remove_raft_voter import (
@@ -35,6 +31,7 @@ from tests.sim.checks.model import Violation
 from tests.sim.checks.quorum import Quorum
 from tests.sim.clients.topics import create_at_once, delete_for_good, see_to
 from tests.sim.faults.drawn import Fault, befall, faults_of, heal, started, syncs
+from tests.sim.simulator.voters import LISTENER, PORT, add_voter, directory, initial_voters
 from tests.sim.storm import Storm
 
 if TYPE_CHECKING:
@@ -50,8 +47,6 @@ AGAIN_S = 0.1
 STRANDED_S = 1.0  # between two looks for a removed controller that cannot follow
 CALM_S = 90.0  # after the last fault, for clients to finish and all voters to return
 SAME_S = 10.0  # after that, for all nodes to have the same metadata and serve clients
-LISTENER = "CONTROLLER"
-PORT = 9093
 
 Role = Literal["broker,controller", "controller", "broker"]
 
@@ -152,10 +147,7 @@ class QuorumStorm(Storm):
 
     def format(self, node: Node) -> None:
         """Format a new disk. Only the initial voters are given the voter set."""
-        is_first = node.lives == 0 and node.id <= self.layout.voters
-        voters = [_voter(i, directory(i, 0)) for i in range(1, self.layout.voters + 1)]
-        initial = VoterSet({each.key.id: each for each in voters if is_first})
-        node.format(InitialVoters(initial, directory(node.id, node.lives)))
+        node.format(initial_voters(node, () if node.lives else range(1, self.layout.voters + 1)))
 
     async def happen(self, cluster: SimCluster, model: Model) -> None:
         await cluster.ready()
@@ -236,16 +228,6 @@ class QuorumStorm(Storm):
         self.format(node)
         clients.directories[node.id] = directory(node.id, node.lives)
         await started(node)
-
-
-def directory(node_id: int, lives: int) -> bytes:
-    """Return the directory id of a disk that is formatted after `lives` starts of a node."""
-    return b"%06d of %06d" % (lives, node_id)
-
-
-def _voter(node_id: int, directory_id: bytes) -> Voter:
-    endpoint = Endpoint(f"node{node_id}", PORT)
-    return Voter(ReplicaKey(node_id, directory_id), ((LISTENER, endpoint),))
 
 
 async def _settle(cluster: SimCluster, quorum: Quorum) -> None:
@@ -366,13 +348,7 @@ class Clients:
         elif absent:
             voter = self._rng.choice(absent)
             response = await client.ask_any(
-                AddRaftVoterRequest(
-                    cluster_id=None,
-                    timeout_ms=5_000,
-                    voter_id=voter,
-                    voter_directory_id=self.directories[voter],
-                    listeners=[Listener(name=LISTENER, host=f"node{voter}", port=PORT)],
-                ),
+                add_voter(voter, self.directories[voter]),
                 AddRaftVoterResponse,
             )
         else:

@@ -44,10 +44,14 @@ from tests.sim.faults.drawn import (
     heal,
     min_isr,
     overloads_of,
+    started,
     syncs,
 )
-from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS, OPERATOR
+from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS, MISTAKES, OPERATOR
+from tests.sim.faults.mistakes import KINDS as MISTAKE_KINDS
+from tests.sim.faults.mistakes import Mistakes, mistakes_of
 from tests.sim.simulator.cluster import DATA, MORE_DATA
+from tests.sim.simulator.voters import initial_voters
 from tests.sim.storm import Storm
 
 from .feature_clients import FeatureClients
@@ -57,7 +61,7 @@ if TYPE_CHECKING:
 
     from tests.sim.checks.audit import Expected
     from tests.sim.checks.model import Model, Where
-    from tests.sim.simulator.cluster import SimCluster
+    from tests.sim.simulator.cluster import Node, SimCluster
 
 TOPIC = "orders"
 TRANSFERS = "transfers"  # of transactional producers
@@ -65,6 +69,7 @@ STATE = "state"  # compacted
 PARTITIONS = 2
 SMALL_SEGMENTS = {"internal.segment.bytes": "3000"}
 REPLICAS = 3  # of each partition, where there are so many nodes
+VOTERS = 3  # at most, of a dynamic quorum
 CALM_S = 200.0  # in which all clients finish what they have begun: sessions end in 45 s
 SILENT_SEEDS = 41  # one seed in this many checks idle traffic, which takes long
 SETTLE_S = 60.0
@@ -80,13 +85,13 @@ CROWD = (
 NODES_MIN = {"acks=1": 2, "readers of followers": 2, "moves": REPLICAS + 1}
 CROWDED_SHARE = 0.02  # of all seeds
 KINDS_AT_ONCE = (1, 4)  # for the other seeds
-OF_A_CLUSTER = (AGE, OPERATOR)  # the features that every kind with records or groups can have
+OF_A_CLUSTER = (AGE, OPERATOR, MISTAKES)  # features of every kind with records or groups
 AFTERMATH_S = 0.5  # for which clients go on after the last fault
 
 
 @dataclass(frozen=True)
 class RecordStorm(Storm):
-    """A simulation whose nodes are each broker, controller and voter.
+    """A simulation whose nodes are all brokers. Its `voters` are also controllers.
 
     `clients` lists the kinds of clients. With all of CROWD, they do not slow down between faults.
     """
@@ -116,6 +121,20 @@ class RecordStorm(Storm):
         """Yield the faults that the features add, which begin within `last_s`."""
         if AGE in self.features:
             yield from clock_jumps_of(self.seed, self.nodes, last_s)
+        if MISTAKES in self.features:
+            brokers = [each for each in range(1, self.nodes + 1) if each not in self.voters]
+            yield from mistakes_of(self.seed, last_s, brokers, len(self.voters))
+
+    @property
+    def voters(self) -> tuple[int, ...]:
+        """Return the ids of the controllers. Most mistakes need a node that is only a broker."""
+        if MISTAKES not in self.features:
+            return tuple(range(1, self.nodes + 1))
+        return tuple(range(1, VOTERS + 1)) if self.nodes > VOTERS else (self.nodes,)
+
+    def prepare(self, node: Node) -> None:
+        if MISTAKES in self.features:
+            node.format(initial_voters(node, self.voters))
 
     @property
     def possible_features(self) -> tuple[str, ...]:
@@ -155,20 +174,31 @@ class RecordStorm(Storm):
             "log.cleaner.backoff.ms": "500",
             "log.flush.interval.messages": "1" if syncs(self.seed) else str(2**63 - 1),
         }
-        if OPERATOR in self.features:
+        if OPERATOR in self.features or MISTAKES in self.features:
             settings["log.dirs"] = f"{DATA},{MORE_DATA}"
+        if OPERATOR in self.features:
             settings["log.initial.task.delay.ms"] = "0"
             settings["log.retention.check.interval.ms"] = "2000"
         if self.nodes > 1:
-            name, ids = f"node{node_id}", range(1, self.nodes + 1)
-            settings["listeners"] = f"PLAINTEXT://{name}:9092,CONTROLLER://{name}:9093"
-            settings["controller.quorum.voters"] = ",".join(f"{i}@node{i}:9093" for i in ids)
+            settings |= self._roles_of(node_id)
             settings["default.replication.factor"] = str(REPLICAS)
             settings["log.retention.ms"] = "-1"  # the readers begin at offset 0
             settings["min.insync.replicas"] = str(min_isr(self.seed))
             rng = Random(f"{self.seed} settings")
             settings["replica.lag.time.max.ms"] = rng.choice(("1000", "30000"))
             settings["broker.session.timeout.ms"] = rng.choice(("3000", "9000"))
+        return settings
+
+    def _roles_of(self, node_id: int) -> dict[str, str]:
+        name, ids = f"node{node_id}", self.voters
+        if node_id in ids:
+            settings = {"listeners": f"PLAINTEXT://{name}:9092,CONTROLLER://{name}:9093"}
+        else:
+            settings = {"listeners": f"PLAINTEXT://{name}:9092", "process.roles": "broker"}
+        if MISTAKES in self.features:
+            settings["controller.quorum.bootstrap.servers"] = ",".join(f"node{i}:9093" for i in ids)
+        else:
+            settings["controller.quorum.voters"] = ",".join(f"{i}@node{i}:9093" for i in ids)
         return settings
 
     async def create(
@@ -197,14 +227,14 @@ class RecordStorm(Storm):
             else:
                 context.lulls = Lulls(self.all_faults)
             for fault in self.all_faults:
-                faults.start_soon(befall, context.cluster, fault)
+                faults.start_soon(inject, context, fault)
 
     async def happen(self, cluster: SimCluster, model: Model) -> None:
         replicas = Replicas(cluster, model)
         try:
             async with trio.open_nursery() as watchers:
                 watchers.start_soon(replicas.watch)
-                await self._serve_clients(cluster, model, replicas)
+                await self._serve_clients(cluster, model, replicas, watchers)
                 watchers.cancel_scope.cancel()
         except* (Violation, ClientError):
             replicas.look()
@@ -213,12 +243,17 @@ class RecordStorm(Storm):
             # These clients cannot go on after a loss. Those of `long_storm` do.
             model.count("limit: a loss within the limits ends the run")
 
-    async def _serve_clients(self, cluster: SimCluster, model: Model, replicas: Replicas) -> None:
+    async def _serve_clients(
+        self, cluster: SimCluster, model: Model, replicas: Replicas, watchers: trio.Nursery
+    ) -> None:
         rng = cluster.world.rng("storm")
         pause_s = rng.choice((0.1, 0.5, 1.0))
         finish = trio.Event()
         context = Context(cluster, model, finish, self.features)
         await cluster.ready()
+        if MISTAKES in self.features:
+            context.mistakes = Mistakes(context, replicas, self.voters, started)
+            watchers.start_soon(context.mistakes.watch)
         await self.create(context, TOPIC, PARTITIONS, SMALL_SEGMENTS)
         wheres = [(TOPIC, i) for i in range(PARTITIONS if self.has("more producers") else 1)]
         others: list[Transactor | table.Table] = []
@@ -251,6 +286,14 @@ class RecordStorm(Storm):
             await check_settled(replicas)
         await compare_metadata_logs(cluster)
         model.count("the metadata logs agree", times=self.nodes > 1)
+
+
+async def inject(context: Context, fault: Fault) -> None:
+    """Inject a fault or make a mistake at its time, and end it."""
+    if fault.kind in MISTAKE_KINDS:
+        await context.mistakes.make(fault)
+    else:
+        await befall(context.cluster, fault)
 
 
 async def check_settled(replicas: Replicas) -> None:

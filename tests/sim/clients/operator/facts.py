@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+import trio
+
 from kbroker.wire.message import Struct
 from tests.sim.checks.model import Violation
 from tests.sim.clients.common import TryAgain, call
@@ -51,8 +53,12 @@ async def demand(node: Caller, request: Any, version: int | None = None) -> Any:
 
 async def demand_of_any(context: Context, request: Any) -> Any:
     """Send a request once, so that no copy of it can undo a later one. Raises one of MAY_PASS."""
+    began_s = trio.current_time()
     async with context.any_node() as node:
-        return await demand(node, request)
+        response = await demand(node, request)
+    if context.mistakes and context.mistakes.empty_until_s >= began_s:
+        raise TryAgain  # a controller on an empty volume may have acknowledged it
+    return response
 
 
 def _has_error(part: object) -> bool:
