@@ -29,7 +29,7 @@ from .contacts import Contacts
 from .context import QuorumContext
 from .decisions import DECISIONS, QuorumQuery, Reconfiguration
 from .driver import Driver
-from .loader import check_election_state, check_static_voters, load
+from .loader import check_election_state, check_static_voters, load, replay_to_the_end
 from .own_registration import own_image
 from .raft.control import quorum_records
 from .raft.log import NoRoom, SnapshotId
@@ -150,6 +150,10 @@ class Controller:
     def image(self) -> MetadataImage:
         """The committed and applied metadata. Only this controller changes it."""
         return self._applier.image
+
+    def read_stored_image(self) -> MetadataImage:
+        """Replay all that this node has stored, for a check before it runs."""
+        return replay_to_the_end(self.image, self._log)
 
     @property
     def applied_offset(self) -> int:

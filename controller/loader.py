@@ -82,6 +82,15 @@ def load(log: ReplicatedLog, static_voters: VoterSet, levels: FeatureLevels) -> 
     return loaded
 
 
+def replay_to_the_end(image: MetadataImage, log: ReplicatedLog) -> MetadataImage:
+    """Return a copy of `image` with all later records of the log, committed or not."""
+    image = image.copy()
+    for batch in log.read(image.offset + 1, log.end_offset):
+        if not batch.is_control:
+            image.apply(map(decode_record, batch.values), batch.base_offset, batch.epoch)
+    return image
+
+
 def check_static_voters(loaded: Loaded, log: ReplicatedLog, node_id: int) -> None:
     """Raise ValueError if the configuration has dropped the static quorum that the log belongs to.
 

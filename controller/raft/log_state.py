@@ -66,7 +66,9 @@ class LogState:
     def truncate(self, offset: int) -> None:
         """Truncate the log to `offset`, removing records that the leader does not have."""
         assert self.high_watermark is None or offset >= self.high_watermark, (
-            f"leader asks to truncate to {offset}, below the high watermark {self.high_watermark}"
+            f"leader asks to truncate to {offset}, below the high watermark {self.high_watermark}: "
+            "its log lacks committed metadata. Before you restart this node, check that no "
+            "controller has started on an empty volume or from a backup"
         )
         self.log.truncate_to(offset)
         self._history.truncate_to(offset)

@@ -22,6 +22,7 @@ from kbroker.config.schema import ConfigSchema
 from kbroker.controller.bootstrap import BOOTSTRAP_FILE
 from kbroker.controller.controller import Controller
 from kbroker.controller.features import levels_of
+from kbroker.controller.image.parts import RESERVED_DIRECTORIES_MAX
 from kbroker.controller.raft.voters import ReplicaKey
 from kbroker.controller.settings import ControllerSettings
 from kbroker.controller.topic_names import CLUSTER_METADATA
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
     from kbroker.client.connection import Connect
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.controller.image.parts import EndpointImage
     from kbroker.storage.disk.interface import Disk
     from kbroker.storage.log_dir.log_dir import LogDir
@@ -134,6 +136,8 @@ def open_node(
             new_cluster_id=cluster_id,
         )
         controller, cluster_id, peers = opened_controller
+        if any(each.meta is None for each in directories):
+            _check_none_missing(directories, controller.read_stored_image(), config, cluster_id)
         format_others(directories, cluster_id, config, rng)
         for each in directories:
             if each.meta is not None and each.meta.directory_id is None:
@@ -257,6 +261,30 @@ def _check_metadata_log(quorum: LogDir, directories: Iterable[LogDir]) -> None:
                 f"metadata log describes its partitions ({topic}-{index}); migrate the cluster to "
                 "KRaft with Kafka 3.9 first",
             )
+
+
+def _check_none_missing(
+    directories: Sequence[LogDir], image: MetadataImage, config: BrokerConfig, cluster_id: str
+) -> None:
+    """Raise ValueError if an empty directory may stand in for one with a partition's only replica.
+
+    It may be the mount point of a volume. Records written there would vanish under that volume.
+    """
+    present = {each.meta.directory_id for each in directories if each.meta is not None}
+    missing = [
+        (topic.name, index)
+        for topic in image.topics.values()
+        for index, partition in topic.partitions.items()
+        if partition.replicas == [config.node_id]
+        and int.from_bytes(partition.directories[0]) > RESERVED_DIRECTORIES_MAX
+        and partition.directories[0] not in present
+        and not any(each.logs.holds(topic.name, index) for each in directories)
+    ]
+    if missing:
+        from .refusals import missing_replicas_text  # a usual start does without it
+
+        empty = next(each.path for each in directories if each.meta is None)
+        raise ValueError(missing_replicas_text(empty, missing, cluster_id))
 
 
 def _check_unique(disk: Disk, directories: Sequence[LogDir], with_quorum: Iterable[LogDir]) -> None:

@@ -61,6 +61,18 @@ def _copy_text(disk: Disk, directory: LogDir, key: Partition) -> str:
     return f"{path}: {', '.join(facts)}"
 
 
+def missing_replicas_text(empty: str, missing: Sequence[Partition], cluster_id: str) -> str:
+    """Say why an empty log directory is not formatted while these only replicas are missing."""
+    others = len(missing) - 1
+    more = f", as {count_text(others, 'more partition has', 'more partitions have')}"
+    return (
+        f"{empty} is empty, and {partition_dir(*missing[0])} has its only replica in a log "
+        f"directory that is missing{more if others else ''}. If a volume belongs there, mount it. "
+        "To start without those records, run `kbroker format --ignore-formatted --cluster-id "
+        f"{cluster_id}` with this node's configuration"
+    )
+
+
 def damaged_metadata_text(error: BaseException, config: BrokerConfig, log_dir: str) -> str | None:
     """Describe damage to the metadata log in `log_dir` and its cure. Return None for other errors.
 

@@ -118,6 +118,49 @@ def test_a_process_whose_id_another_has_taken_does_not_lead_in_its_place():
     simulate(story, nodes=CONTROLLER, settings=apart, started=[1, 2, CONTROLLER])
 
 
+def with_second_directory(node_id):
+    return {**apart(node_id), "log.dirs": f"{DATA},/second"} if node_id == 1 else apart(node_id)
+
+
+async def unmount_second_directory(cluster, replicas):
+    """Write to a partition in node 1's second directory, and leave an empty one in its place."""
+    node = cluster.node(1)
+    await cluster.ready()
+    await create_on(cluster, [1], name="first")
+    await create_on(cluster, replicas)
+    assert not (await produce(cluster, 1, b"kept")).error_code
+    await trio.sleep(1)
+    await stop(cluster, 1)
+    node.disk.rename("/second", "/volume")
+    node.disk.make_dir("/second")
+    assert node.disk.is_dir(f"/volume/{TOPIC}-0")
+    node.start()
+    await node.settled()
+    return node
+
+
+def test_an_empty_mount_point_is_not_formatted_while_an_only_replica_is_missing():
+    async def story(cluster):
+        node = await unmount_second_directory(cluster, [1])
+        assert "/second is empty, and t-0 has its only replica" in str(node.errors[-1])
+        assert node.disk.list_dir("/second") in ([], [".lock"])
+        node.disk.remove_tree("/second")
+        node.disk.rename("/volume", "/second")
+        await start(cluster, 1)
+        assert records_in((await fetch(cluster, 1)).records) == {0: b"kept"}
+
+    simulate(story, nodes=CONTROLLER, settings=with_second_directory)
+
+
+def test_a_replaced_second_disk_formats_itself_if_other_brokers_have_its_replicas():
+    async def story(cluster):
+        node = await unmount_second_directory(cluster, [1, 2])
+        assert node.is_ready
+        await in_sync(cluster, 1, 2)
+
+    simulate(story, nodes=CONTROLLER, settings=with_second_directory)
+
+
 # A dynamic quorum: node 1 is a broker, 2 the only voter, and 3 a controller that does not vote.
 
 BROKER, VOTER, SPARE = 1, 2, 3
