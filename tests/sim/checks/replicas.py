@@ -147,9 +147,9 @@ class Replicas(Observer):
             replica.is_changed |= replica.node.observer is not self
             replica.is_suspect |= replica.node in self.unregistered
             is_deleted = image is not None and topic is None
-            replica.is_discarded |= is_deleted or bool(
-                replica.partition and replica.partition.removed
-            )
+            # A serving broker may act on a state that no look has seen. One that starts may not.
+            is_removed = replica.partition is not None and replica.partition.removed
+            replica.is_discarded |= is_deleted or (is_removed and replica.node.is_ready)
         history.check()
         for replica in history.replicas.values():
             node, partition = replica.node, replica.partition
