@@ -205,7 +205,8 @@ func TestOnlyAFailedTestLogsTheReportAndEachClosesItsBroker(t *testing.T) {
 		}).output.String()
 		contains(t, output, "warning", "orders")
 		equal(t, strings.Contains(output, "INVALID_REQUEST (fault rule 1)"), failed)
-		equal(t, strings.Contains(output, "orders: 0 records\nThe data is kept."), failed)
+		equal(t, strings.Contains(output, "orders: 0 records\n"), failed)
+		equal(t, strings.Contains(output, "KBROKER_TEST_CHECK=true.\nThe data is kept."), failed)
 		fails(t, kafka.Reset(ctx), kbroker.ErrInvalidArgument, "not running")
 	}
 }

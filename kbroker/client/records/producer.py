@@ -108,6 +108,7 @@ class Producer:
         self._timeout_ms = timeout_ms
         self._transactional_id = transactional_id
         self._batch_bytes = batch_bytes
+        self.first_offsets: dict[int, int] = {}  # that it has written, by partition
         self._topic: Topic | None = None
         self._producer_id = NO_PRODUCER
         self._producer_epoch = NO_PRODUCER
@@ -259,6 +260,7 @@ class Producer:
             for result in topic.partition_responses:
                 # A duplicate was written by an earlier attempt whose response was lost.
                 if result.error_code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
+                    self.first_offsets.setdefault(result.index, result.base_offset)
                     self._written(result.index)
                     continue
                 message = result.error_message

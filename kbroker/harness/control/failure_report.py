@@ -3,57 +3,64 @@
 from __future__ import annotations
 
 from collections import Counter
+from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.client.admin.groups import (
-    DESCRIBED_TYPES,
-    describe_group,
-    lags_without_commit,
-    list_groups,
-)
 from kbroker.client.errors import ClientError
-from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for
-from kbroker.common.text import count_text, printable
+from kbroker.common.text import printable
+from kbroker.controller.topic_names import INTERNAL_TOPICS
 
+from .activity import Activity, activity_of, blamed, rules_text
 from .errors import ControlError
 from .operations.requests import find_entries
+from .state_report import FEW_MAX, LINES_MAX, State, titled
 from .targets import Filter
 
 if TYPE_CHECKING:
-    from kbroker.client.admin.groups import GroupDescription
-    from kbroker.client.cluster import Cluster, Topic, TopicPartition
+    from collections.abc import Awaitable, Callable
 
     from .hub import Hub
     from .journal import Entry
 
-REQUESTS_MAX: Final = 200
-LINES_MAX: Final = 20  # of each part
-EVENT_LINES_MAX: Final = 5  # of each kind
-COUNTED_MAX: Final = 10_000  # offsets of a topic; a larger one is not read
 PATIENCE_S: Final = 5.0
+JOURNAL_PATIENCE_S: Final = 3.0
 
 
-async def report_lines(hub: Hub, *, has_failed: bool = True, began_s: float = 0) -> list[str]:
-    """Describe a broker or cluster within PATIENCE_S. A part that cannot be read says why.
+async def report_lines(
+    hub: Hub, *, has_failed: bool = True, began_s: float = 0, check_option: str = ""
+) -> list[str]:
+    """Describe a broker or cluster within PATIENCE_S and JOURNAL_PATIENCE_S.
 
-    Unless a test has failed, topics alone make no report: programs take an empty one for health.
+    A part that cannot be read says why. The report is about the test that began at `began_s`, and
+    `check_option` is how its user switches the checker on. Unless a test has failed, topics alone
+    make no report: programs take an empty one for health.
     """
+    entries: list[Entry] = []
+    warnings = ["The requests of clients are not known: a node did not respond."]
+    with trio.move_on_after(JOURNAL_PATIENCE_S):
+        # A node's response follows its earlier events, so the history is complete too.
+        entries, warnings = await find_entries(hub, Filter(), since_s=began_s)
+    test = await activity_of(entries, hub.history, began_s)
+
+    async def read(part: Callable[[State], Awaitable[list[str]]]) -> list[str]:
+        await hub.check_majority()
+        async with hub.client() as cluster:
+            return await part(State(hub, cluster, test, is_complete=not warnings))
+
     parts = {
-        "nodes": _nodes,
-        "last errors": _errors,
-        "timers": _expired,
-        "topics": _topics,
-        "groups": _groups,
+        "nodes": partial(_nodes, hub),
+        "topics": partial(read, State.topics),
+        "groups": partial(read, State.groups),
     }
     late = f"The brokers did not respond in {PATIENCE_S:g} s."
     found = {name: [f"The state of the {name} is not known. {late}"] for name in parts}
 
     async def describe(name: str) -> None:
         try:
-            found[name] = await parts[name](hub)
+            found[name] = await parts[name]()
         except (ControlError, ClientError) as error:
             found[name] = [f"The state of the {name} is not known. {error}"]
 
@@ -61,9 +68,21 @@ async def report_lines(hub: Hub, *, has_failed: bool = True, began_s: float = 0)
         async with trio.open_nursery() as nursery:
             for name in parts:
                 nursery.start_soon(describe, name)
-    if not (has_failed or found["last errors"] or found["groups"]):
+    errors = _errors(hub, test, [each for each in entries if each.has_failed])
+    if not (has_failed or errors or found["groups"]):
         return []
-    return [printable(line) for lines in found.values() for line in lines]
+    lines = [
+        *found["nodes"],
+        *errors,
+        *titled("Timeouts:", _events(hub, "timeout", test)),
+        *titled("Retention:", _events(hub, "retention", test)),
+        *found["topics"],
+        *found["groups"],
+        *titled("Earlier errors, not of this test:", _earlier_errors(test, entries)),
+        *warnings,
+        *(_hints(hub, test, check_option) if has_failed else ()),
+    ]
+    return list(map(printable, lines))
 
 
 async def absent_nodes(hub: Hub) -> dict[int, str]:
@@ -82,138 +101,58 @@ async def _nodes(hub: Hub) -> list[str]:
     ]
 
 
-async def _errors(hub: Hub) -> list[str]:
-    entries, _ = await find_entries(hub, Filter(), True, REQUESTS_MAX)
-    lines = []
-    for texts, run in groupby(filter(None, map(_describe, entries))):
-        count = len(list(run))
-        lines += [f"{count} x {text}" for text in texts]
+def _errors(hub: Hub, test: Activity, failed: list[Entry]) -> list[str]:
+    own = [each for each in failed if (each.ended_s or each.time_s) >= test.began_s]
     return [
-        *_titled("Last errors:", lines[-LINES_MAX:]),
-        *_titled("Refused batches:", _events(hub, "batch")),
-        *_titled("Closed connections:", _events(hub, "connection")),
-        *_titled("Refused by the schema registry:", _events(hub, "registry")),
+        *titled("Last errors:", _counted(test, own)[-LINES_MAX:]),
+        *titled("Refused batches:", _events(hub, "batch", test)),
+        *titled("Closed connections:", _events(hub, "connection", test)),
+        *titled("Refused by the schema registry:", _events(hub, "registry", test)),
     ]
 
 
-async def _expired(hub: Hub) -> list[str]:
-    await hub.statuses()  # a node's response follows its earlier events
-    timeouts = _titled("Timeouts:", _events(hub, "timeout"))
-    return timeouts + _titled("Retention:", _events(hub, "retention"))
+def _earlier_errors(test: Activity, entries: list[Entry]) -> list[str]:
+    """List the failed creations of topics that this test uses, as at an application's start."""
+    failed = (e for e in entries if e.api == "CreateTopics" and 0 < e.ended_s < test.began_s)
+    real = (e for e in failed if not e.faults and e.errors != ("TOPIC_ALREADY_EXISTS",))
+    used = [e for e in real if any(name in test.topics for _, name, _, _ in e.failed_parts)]
+    return _counted(test, used)[-FEW_MAX:]
 
 
-def _events(hub: Hub, kind: str) -> list[str]:
-    counts = Counter(each.text for each in hub.history.of(kind))
+def _counted(test: Activity, failed: list[Entry]) -> list[str]:
+    def describe(entry: Entry) -> list[str]:
+        way = f"from {entry.client_id} to node {entry.node}"
+        return [
+            f"{' '.join([entry.api, *names])} {way}: {error}{rules_text(entry)}"
+            for error, names in blamed(entry).items()
+            if (entry, error) not in test.resolved
+        ]
+
+    runs = ((texts, len(list(run))) for texts, run in groupby(filter(None, map(describe, failed))))
+    return [f"{count} x {text}" for texts, count in runs for text in texts]
+
+
+def _events(hub: Hub, kind: str, test: Activity) -> list[str]:
+    events = (each for each in hub.history.of(kind) if each.time_s >= test.began_s)
+    counts = Counter(
+        (f"group {each.group}: " if each.group else "") + each.text
+        for each in events
+        if not hub.history.is_resolved(each)
+    )
     lines = [text if count == 1 else f"{count} x {text}" for text, count in counts.items()]
-    earlier = len(lines) - EVENT_LINES_MAX
+    earlier = len(lines) - FEW_MAX
     return [*lines[earlier:], f"and {earlier} before these"] if earlier > 0 else lines
 
 
-def _titled(title: str, lines: list[str]) -> list[str]:
-    return [title, *(f"  {each}" for each in lines)] if lines else []
-
-
-def blamed(entry: Entry) -> dict[str, list[str]]:
-    """Return each error of a failed request, with the groups and topics that have it."""
-    if entry.errors == ("MEMBER_ID_REQUIRED",) and not entry.faults:
-        return {}  # the first JoinGroup of a member only asks for an id (KIP-394)
-    groups, found = entry.named("group"), {}
-    for error in entry.errors or [entry.outcome]:
-        names = sorted({name for each, name, *_ in entry.failed_parts if name and each == error})
-        is_group_named = not set(groups).isdisjoint(names)
-        found[error] = names if is_group_named else groups + (names or entry.named("topic"))
-    return found
-
-
-def rules_text(entry: Entry) -> str:
-    return "".join(f" (fault rule {each})" for each in entry.faults)
-
-
-def _describe(entry: Entry) -> list[str]:
-    way = f"from {entry.client_id} to node {entry.node}"
-    return [
-        f"{' '.join([entry.api, *names])} {way}: {error}{rules_text(entry)}"
-        for error, names in blamed(entry).items()
-    ]
-
-
-async def _topics(hub: Hub) -> list[str]:
-    await hub.check_majority()
-    running = {each.id for each in await hub.running()}
-    away = {-1, *hub.nodes} - running
-    async with hub.client() as cluster:
-        await cluster.refresh(None)
-        topics = [each for each in cluster.topics.values() if not each.is_internal]
-        # A misspelt name must not be among those that are left out.
-        topics.sort(key=lambda each: (each.topic_id not in hub.auto_created, each.name))
-        lines = []
-        for topic in topics[:LINES_MAX]:
-            mark = " (created automatically)" if topic.topic_id in hub.auto_created else ""
-            lines.append(f"{topic.name}: {await _contents(cluster, topic, away)}{mark}")
-    if len(topics) > LINES_MAX:
-        lines.append(f"and {len(topics) - LINES_MAX} more")
-    return _titled("Topics:", lines)
-
-
-async def _contents(cluster: Cluster, topic: Topic, away: set[int]) -> str:
-    """Count a topic's records. Offsets would also count markers and what compaction removed."""
-    if leaderless := sum(each.leader in away for each in topic.partitions):
-        return f"{count_text(leaderless, 'partition')} without a running leader"
-    partitions = [(topic.name, each.index) for each in topic.partitions]
-    starts = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
-    # The committed ones come first, so that a producer that still runs cannot make them too many.
-    stable = await offsets_for(cluster, dict.fromkeys(partitions, END), Isolation.READ_COMMITTED)
-    ends = await offsets_for(cluster, dict.fromkeys(partitions, END))
-    if (offsets := sum(ends.values()) - sum(starts.values())) > COUNTED_MAX:
-        return f"up to {offsets} records"
-    total, transactional = await _count(cluster, starts, ends, Isolation.READ_UNCOMMITTED)
-    text = count_text(total, "record")
-    if transactional:
-        committed, _ = await _count(cluster, starts, stable, Isolation.READ_COMMITTED)
-        if committed < total:
-            return f"{text}, {total - committed} hidden by aborted or open transactions"
-    return text
-
-
-async def _count(
-    cluster: Cluster,
-    starts: dict[TopicPartition, int],
-    ends: dict[TopicPartition, int],
-    isolation: Isolation,
-) -> tuple[int, bool]:
-    """Return the number of records in the ranges, and whether any is transactional."""
-    reader = Reader(cluster, starts, isolation, BEGINNING)
-    count, is_transactional = 0, False
-    while unread := {where: at for where, at in reader.positions.items() if at < ends[where]}:
-        reader.positions = unread
-        for batch in await reader.read_batches(0.1):
-            count += sum(each.offset < ends[batch.where] for each in batch.split(batch.payload()))
-            is_transactional |= batch.header.is_transactional
-    return count, is_transactional
-
-
-async def _groups(hub: Hub) -> list[str]:
-    await hub.check_majority()
+def _hints(hub: Hub, test: Activity, check_option: str) -> list[str]:
     lines = []
-    async with hub.client() as cluster:
-        listed = [each for each in await list_groups(cluster) if each.type in DESCRIBED_TYPES]
-        for listing in listed[:LINES_MAX]:
-            group = await describe_group(cluster, listing)
-            members, lag = count_text(len(group.members), "member"), await _lag(cluster, group)
-            lines.append(f"Group {group.group_id}: {group.state}, {members}, {lag}")
-            for member in group.members[:LINES_MAX]:
-                assigned = ", ".join(f"{topic}-{index}" for topic, index in member.partitions)
-                lines.append(f"  {member.client_id}: {assigned or 'no partitions'}")
-    if len(listed) > LINES_MAX:
-        lines.append(f"and {count_text(len(listed) - LINES_MAX, 'more group')}")
+    created = [each.topic for each in hub.history.of("topic") if each.time_s >= test.began_s]
+    created = [each for each in created if each not in INTERNAL_TOPICS]
+    if created and not hub.modes.is_strict and hub.modes.chaos is None:
+        lines.append(
+            f"If the test expects {created[-1]} to be missing, set kbroker.strict=true: Kafka "
+            "reports a topic as unknown while it creates it, and kbroker by default does not."
+        )
+    if check_option and not hub.modes.check:
+        lines.append(f"To have the clients checked for mistakes, run again with {check_option}.")
     return lines
-
-
-async def _lag(cluster: Cluster, group: GroupDescription) -> str:
-    lags = [each.lag for each in group.partitions if each.committed is not None]
-    text = f"lag {sum(filter(None, lags))}" if lags else "no committed offsets"
-    if unknown := lags.count(None):
-        text += f" (unknown for {count_text(unknown, 'partition')})"
-    if unread := sum(each.lag or 0 for each in await lags_without_commit(cluster, group)):
-        text += f", and {count_text(unread, 'unread record')} without a commit"
-    return text

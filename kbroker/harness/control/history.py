@@ -18,9 +18,12 @@ if TYPE_CHECKING:
     from .messages import Fields
 
 EVENTS_MAX: Final = 1000  # of each kind and operation, so that polls do not push out the others
+WRITES_MAX: Final = 100_000
 TEXT_MAX: Final = 1000
 # The libraries call these by themselves, for their reports.
 _UNLISTED: Final = ("requests", "findings", "chaos", "status")
+
+Write = tuple[float, tuple[str, int], int]  # a time, a partition and the first offset
 
 
 class Event(NamedTuple):
@@ -31,12 +34,26 @@ class Event(NamedTuple):
     group: str | None = None
     has_failed: bool = False  # an operation
     found: int | None = None  # the number of records that an operation has read
+    subject: str | None = None  # that the registry has not found
 
 
 class History:
     def __init__(self) -> None:
         self.has_dropped = False
         self._events: dict[str, deque[Event]] = defaultdict(lambda: deque(maxlen=EVENTS_MAX))
+        self.writes = deque[Write](maxlen=WRITES_MAX)  # of operations, which no journal has
+        self._registered_s: dict[str, float] = {}  # by subject, if it was not found before
+
+    def note_refusal(self, text: str, missing_subject: str | None) -> None:
+        self.add(Event(time.time(), "registry", text, subject=missing_subject))
+
+    def note_registration(self, subject: str) -> None:
+        if any(each.subject == subject for each in self.of("registry")):
+            self._registered_s[subject] = time.time()
+
+    def is_resolved(self, event: Event) -> bool:
+        """Return True if the registry did not find a schema that was registered afterwards."""
+        return self._registered_s.get(event.subject or "", 0) >= event.time_s
 
     def note(self, kind: Kind, text: str) -> None:
         self.add(Event(time.time(), kind, text))

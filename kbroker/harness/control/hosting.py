@@ -189,7 +189,7 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
         case "failures":
             return await hub.known_failures()
         case "report":
-            return await report_lines(hub, **arguments)
+            return await report_lines(hub, check_option="KBROKER_TEST_CHECK=true", **arguments)
         case "keep":
             from .kept.keeping import keep  # here, so that a test that passes does not import it
 

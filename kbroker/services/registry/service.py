@@ -33,5 +33,7 @@ class RegistryService:
             self.login,
             validates=self._validates,
             is_strict=hub.modes.is_strict,
-            on_refusal=lambda text: hub.history.note("registry", text),
+            # A reset replaces the history.
+            on_refusal=lambda text, subject: hub.history.note_refusal(text, subject),
+            on_registration=lambda subject: hub.history.note_registration(subject),
         )

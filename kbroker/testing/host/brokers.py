@@ -4,6 +4,7 @@ import itertools
 import logging
 import os
 import threading
+import time
 from collections import deque
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -33,12 +34,14 @@ BROKERS_MAX: Final = 128  # at a time; a cluster counts as one
 LOG_LINES_MAX: Final = 50
 
 BrokerId: TypeAlias = Annotated[int, About("the id that start has returned")]
+_Log: TypeAlias = deque[tuple[float, str]]  # lines with their times
 
 
 class _Running(NamedTuple):
     kafka: Kafka | KafkaCluster
     stack: ExitStack
-    log: deque[str]
+    log: _Log
+    ready_s: float  # the warnings of the start concern every test
 
 
 class _Logs(logging.Handler):
@@ -50,7 +53,7 @@ class _Logs(logging.Handler):
         self._current = threading.local()
 
     @contextmanager
-    def into(self, lines: deque[str]) -> Iterator[None]:
+    def into(self, lines: _Log) -> Iterator[None]:
         self._current.lines = lines
         try:
             yield
@@ -60,7 +63,7 @@ class _Logs(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         lines = getattr(self._current, "lines", None)
         if lines is not None:  # else the record comes from a spare that no test has used
-            lines.append(self.format(record))
+            lines.append((record.created, self.format(record)))
 
 
 class Brokers:
@@ -131,14 +134,14 @@ class Brokers:
         )._replace(keep_dir=keep_dir(where.environment, base=where.directory))
         if not self._places.acquire(blocking=False):
             raise ControlError(f"{BROKERS_MAX} brokers are running already. Stop some of them.")
-        log = deque[str](maxlen=LOG_LINES_MAX)
+        log = _Log(maxlen=LOG_LINES_MAX)
         with self.logs.into(log), ExitStack() as stack:
             stack.callback(self._places.release)
             kafka = stack.enter_context(self._spares.run(plan, where))
             reporter_of(kafka._remote).test = where.environment.get("KBROKER_TEST_NAME", "")
             started = _started(next(self._ids), kafka, plan)
             self._prepare(plan, where)
-            self._running[started["broker"]] = _Running(kafka, stack.pop_all(), log)
+            self._running[started["broker"]] = _Running(kafka, stack.pop_all(), log, time.time())
         return started
 
     def call(
@@ -164,15 +167,15 @@ class Brokers:
         ] = None,
     ) -> Report:
         """Describe the last errors, the topics, the groups and the log, for a failed test."""
-        kafka, _, log = self._find(broker)
+        kafka, _, log, ready_s = self._find(broker)
         reporter = reporter_of(kafka._remote)
         lines = failures_of(kafka._remote).splitlines()
-        lines += reporter.lines(failed_test, (began_ms or 0) / 1000)
+        lines += reporter.lines(failed_test, began_s := (began_ms or 0) / 1000)
         lines += filter(None, (each.preview() for each in verdicts(kafka._remote)))
         with self.logs.into(log):
             pass_on_logs(kafka._remote.address)
-        if log:
-            lines += ["Log:", *log]
+        if own := [line for time_s, line in log if not ready_s < time_s < began_s]:
+            lines += ["Log:", *own]
         return {"text": "\n".join([reporter.title, *lines]) if lines else ""}
 
     def stop(self, broker: BrokerId) -> Stopped:

@@ -9,6 +9,7 @@ from confluent_kafka import Producer
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.testing import broker
 from kbroker.testing.report import sections
+from tests.kbroker.testing.failed_tests import begin_test
 
 from .browser import click, off_screen, shows
 
@@ -16,6 +17,8 @@ from .browser import click, off_screen, shows
 def test_a_kept_file_opens_on_its_timeline_which_links_to_records(browser, tmp_path, monkeypatch):
     monkeypatch.setenv("KBROKER_TEST_KEEP_DIR", str(tmp_path))
     with broker(["t"]) as kafka:
+        kafka.produce("t", ["an earlier test's"])
+        begin_test(monkeypatch)
         producer = Producer(kafka.client_settings())
         producer.produce("t", b"<b>tea</b>" * 50)
         assert producer.flush(TIMEOUT_S) == 0
@@ -30,8 +33,11 @@ def test_a_kept_file_opens_on_its_timeline_which_links_to_records(browser, tmp_p
             page.goto(process.stdout.readline().split()[1])
             for text in ("test_<i>it</i> failed", "t: 1 record", "value <b>tea</b>"):
                 shows(page, text)
+            assert page.get_by_text("produce(topic").count() == 0
+            click(page, "Show 2 rows from before this test")
+            shows(page, "produce(topic")
             assert off_screen(page) == []
-            click(page, "records", "link")
+            page.get_by_role("link", name="records").last.click()
             shows(page, "Partitions")
             shows(page, "<b>tea</b>")
         finally:

@@ -1,9 +1,12 @@
 """The report and the file of a failed test."""
 
 import json
+import re
+import time
 import zipfile
 
 from kbroker.harness.control.kept import archive
+from kbroker.system.current_run import RUN
 from kbroker.testing.report import sections
 
 SMALL = {"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
@@ -13,6 +16,17 @@ NODE = archive.KeptNode(1, {}, [0], 0)
 
 def report(kafka, failed_test=""):
     return dict(sections(failed_test))[f"Kafka at {kafka.bootstrap}"].splitlines()
+
+
+def begin_test(monkeypatch):
+    """Make everything so far the work of earlier tests."""
+    monkeypatch.setattr(RUN, "test_began_s", time.time())
+
+
+def counts(lines):
+    """Return the lines about topics and groups without what only the journal knows, sorted."""
+    kept = (e for e in lines[lines.index("Topics:") + 1 :] if e.startswith(("  ", "Group ")))
+    return sorted(re.sub(r" \(one left .*?\)", "", e) for e in kept if not e.startswith("    "))
 
 
 def edited(directory, **changes):

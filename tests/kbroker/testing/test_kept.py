@@ -28,7 +28,7 @@ from kbroker.local import kept_files
 from kbroker.system.current_run import RUN
 from kbroker.testing import broker, cluster
 
-from .failed_tests import EMPTY, NODE, SMALL, edited, report
+from .failed_tests import EMPTY, NODE, SMALL, counts, edited, report
 from .inner import Session
 
 KBROKER = [sys.executable, "-m", "kbroker"]
@@ -87,11 +87,12 @@ def test_the_report_counts_records_marks_automatic_topics_and_explains_refusals(
     assert producer.flush(30) == 0
 
     lines = report(kafka)
-    assert lines[lines.index("Topics:") + 1 :] == [
+    assert counts(lines) == [
+        "  orders: 3 records, 1 aborted",
         "  ordrs: 1 record (created automatically)",
-        "  orders: 3 records, 1 hidden by aborted or open transactions",
         "  prices: 0 records",
     ]
+    assert lines[lines.index("Topics:") + 1].startswith("  ordrs")
     assert "without a key" in lines[lines.index("Refused batches:") + 1]
     del producer
     kafka.reset()
@@ -99,11 +100,11 @@ def test_the_report_counts_records_marks_automatic_topics_and_explains_refusals(
 
 
 @pytest.mark.kafka(topics=["orders:2"], settings=SMALL)
-def test_the_report_names_the_unread_records_of_partitions_without_a_commit(kafka):
+def test_the_report_names_the_records_of_partitions_without_a_commit(kafka):
     kafka.produce("orders", [{"value": "a", "partition": each} for each in (0, 1, 1)])
     with closing(Consumer(kafka.client_settings() | {"group.id": "g"})) as consumer:
         consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
-    assert report(kafka)[-1].endswith("lag 0, and 2 unread records without a commit")
+    assert report(kafka)[-2].endswith("lag 0, and 2 records without a commit")
 
 
 @pytest.mark.kafka(topics=["orders"], secure=True)
@@ -151,7 +152,7 @@ def test_an_artifact_opened_a_week_later_expires_nothing(kept, tmp_path, monkeyp
         producer.commit_transaction(30)  # keeping has not disturbed the broker
         member.close()
         del producer  # or it would go on dialling the port
-    expected = lines[lines.index("Topics:") : -1]
+    expected = counts(lines)
     assert {"  short: 2 records", "  prices: 3 records", "  rdkafka: orders-0"} < set(expected)
     shutil.unpack_archive(shutil.make_archive(tmp_path / "artifact", "zip", kept), tmp_path / "far")
     shutil.rmtree(kept)
@@ -165,7 +166,7 @@ def test_an_artifact_opened_a_week_later_expires_nothing(kept, tmp_path, monkeyp
     async def look():
         async with open_hub(None, has_tap=False) as hub, opened(hub, manifest, copy):
             for _ in range(3):
-                assert await report_lines(hub) == expected
+                assert counts(await report_lines(hub)) == expected
                 async with hub.client() as client:
                     assert "Ongoing" in [each.state for each in await list_transactions(client)]
                 clock.jump(WEEK_S)
@@ -250,7 +251,8 @@ def test_run_keeps_the_data_only_if_its_command_fails(tmp_path, status, options)
     words += [sys.executable, "-c", f"exit({status})"]
     result = subprocess.run(words, capture_output=True, text=True)
     assert result.returncode == status
-    assert ("t: 0 records\nThe data is kept." in result.stderr) is bool(status)
+    assert ("t: 0 records\nTo have the clients checked" in result.stderr) is bool(status)
+    assert ("--check.\nThe data is kept." in result.stderr) is bool(status)
     assert len(list(tmp_path.iterdir())) == bool(status)
 
 

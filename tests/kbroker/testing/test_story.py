@@ -16,15 +16,15 @@ from kbroker.common.inputs import UserError
 from kbroker.compat.kit import waiting
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.harness.control import journal
-from kbroker.harness.control.kept import archive, story
-from kbroker.harness.control.kept.steps import Step
+from kbroker.harness.control.kept import archive, story, timeline
+from kbroker.harness.control.kept.steps import Action, Step
 from kbroker.harness.control.kept.timeline import fold
 from kbroker.testing import ControlError, broker
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.kbroker.harness.control.clients import ask
 
-from .failed_tests import SMALL, edited, report
+from .failed_tests import SMALL, begin_test, edited, report
 
 ROW = story.Row(0, 0, "test", "test", "text", 1, [], None, None, None, None)
 
@@ -87,7 +87,10 @@ def test_the_timeline_has_what_the_clients_and_the_test_did_in_order(fail, proto
     assert not any("offset 77" in each.text for each in rows)
     written, committed = (each for each in rows if each.samples and each.kind != "read")
     assert committed.samples == ["the next record is 2: key null, value unread"]
-    assert written[-5:] == (["0: key k, value a", "1: key k, value null"], "t", 0, 0, None)
+    assert written[-6:-1] == (["0: key k, value a", "1: key k, value null"], "t", 0, 0, None)
+    routine = {each.text.split()[0] for each in rows if each.is_routine}
+    assert routine >= {"looked", "began"}
+    assert routine.isdisjoint({"Produce", "wrote", "fetched", "committed"})
 
 
 def test_a_write_whose_response_was_lost_is_shown_as_stored(fail):
@@ -102,6 +105,58 @@ def test_a_write_whose_response_was_lost_is_shown_as_stored(fail):
         _, rows = fail(kafka)
     assert [each.offset for each in rows if each.kind == "write"] == [0, 1, 2]
     assert ["carried out" in e.text for e in rows if e.kind == "error"] == [False, True, True]
+
+
+def test_an_idempotent_retry_is_marked_and_numbers_are_shown_as_in_the_console(fail):
+    with broker(["t:1"]) as kafka:
+        kafka.faults.add(api="Produce", disconnect="after", count=1)
+        producer = Producer(kafka.client_settings() | {"enable.idempotence": True})
+        producer.produce("t", (-7).to_bytes(8, signed=True), b"text")
+        assert producer.flush(TIMEOUT_S) == 0
+        del producer
+        text, rows = fail(kafka)
+    first, retry = (each for each in rows if each.kind == "write")
+    assert ["idempotent retry" in each.text for each in (first, retry)] == [False, True]
+    assert first.samples == ["0: key text, value -7 (ff ff ff ff ff ff ff f9)"]
+    assert first.samples[0][2:] in text
+
+
+def test_transactions_with_different_outcomes_are_not_folded(fail, monkeypatch):
+    monkeypatch.setattr(timeline, "SHORT_ROWS_MAX", 0)
+    with broker(["t:1"], settings=SMALL, in_process=True) as kafka:
+        producer = Producer(kafka.client_settings() | {"transactional.id": "x"})
+        producer.init_transactions(TIMEOUT_S)
+        commit, abort = producer.commit_transaction, producer.abort_transaction
+        for end in (commit, abort, commit, commit, lambda _: None):
+            producer.begin_transaction()
+            producer.produce("t", b"a")
+            assert producer.flush(TIMEOUT_S) == 0
+            end(TIMEOUT_S)
+        _, rows = fail(kafka)
+        abort(TIMEOUT_S)
+        del producer, commit, abort
+    writes = [(e.offset, e.text.split("(")[1].split(")")[0]) for e in rows if e.kind == "write"]
+    assert writes == [(0, "committed"), (2, "aborted"), (4, "committed"), (8, "no end seen")]
+    ends = [(each.text.split()[0], each.times) for each in rows if each.kind == "commit"]
+    assert ends == [("committed", 1), ("aborted", 1), ("committed", 2)]
+
+
+def test_the_timeline_marks_the_start_of_the_test_and_drops_earlier_rows_first(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setenv("KBROKER_TEST_KEEP_DIR", str(tmp_path))
+    monkeypatch.setattr(timeline, "ROWS_MAX", 4)
+    with broker(["t:1"], in_process=True) as kafka:
+        for each in "abcd":
+            kafka.produce("t", [each])
+        begin_test(monkeypatch)
+        kafka.produce("t", ["own"])
+        report(kafka, "test_it")
+    (file,) = tmp_path.iterdir()
+    page = archive.extract_archive(str(file), str(tmp_path / "copy")).first_page()
+    assert (page["start"], page["rows"][2]["text"]) == (2, "began")
+    assert "own" in page["rows"][3]["text"]
+    assert page["warnings"][-1] == "3 rows from before the test did not fit."
 
 
 def test_fetches_claim_no_markers_no_deleted_records_and_no_dropped_start(fail, monkeypatch):
@@ -170,23 +225,25 @@ def test_the_report_blames_each_error_on_its_own_topic(kafka):
 def test_a_loop_is_folded_up_to_a_jump_of_its_offsets_or_an_operation():
     def loop(*offsets):
         for each in offsets:
-            yield Step("read", "read", span=range(each, each + 1))
-            yield Step("commit", "commit", commits=[each + 1])
+            yield Step(Action.READ, "read", span=range(each, each + 1))
+            yield Step(Action.COMMIT, "commit", commits=[each + 1])
 
-    rows = fold([*loop(0, 1, 2, 1), Step("test", "kill"), *loop(2)], across=("read", "commit"))
+    rows = fold(
+        [*loop(0, 1, 2, 1), Step(Action.OPERATION, "kill"), *loop(2)], across=("read", "commit")
+    )
     expected = [range(3), [1, 2, 3], range(1, 2), [2], [], range(2, 3), [3]]
     assert [each.span or each.commits for each in rows] == expected
 
 
 def test_open_refuses_an_invalid_timeline_and_escapes_and_cuts_its_texts(tmp_path):
     def rows_of(rows):
-        file = edited(tmp_path, story=[rows, [], []])
+        file = edited(tmp_path, story=[rows, [], []])  # without a start, as in earlier releases
         return archive.extract_archive(str(file), str(tmp_path / "copy")).story.rows
 
     wrong = [[ROW._replace(**{name: {"a": 1}})] for name in ROW._fields]
     for rows in (*wrong, None, [[]], [ROW._replace(offset=-1)], [ROW] * (story.ROWS_MAX + 1)):
         with pytest.raises(UserError, match="damaged"):
             rows_of(rows)
-    (row,) = rows_of([ROW._replace(text="\x1b\ud800" * 9999)])
+    (row,) = rows_of([ROW._replace(text="\x1b\ud800" * 9999)[:11]])
     assert row.text.isprintable()
     assert len(row.text) == story.TEXT_MAX

@@ -61,7 +61,7 @@ class EndedCommand(NamedTuple):
         from kbroker.harness.control.kept.keeping import keep
         from kbroker.local.kept_files import NOT_KEPT, publish
 
-        text = "\n".join(await report_lines(hub))
+        text = "\n".join(await report_lines(hub, check_option="--check"))
         try:
             pending = await keep(hub, self.keep_dir, self.name, text, RUN.began_s)
             last = await trio.to_thread.run_sync(publish, pending, RUN.began_s)

@@ -72,6 +72,7 @@ class Manifest(NamedTuple):
             "time_ms": self.time_ms,
             "report": printable_lines(cut(self.report, SHOWN_REPORT_CHARACTERS_MAX)),
             "rows": [each._asdict() for each in self.story.rows],
+            "start": self.story.start,
             "warnings": self.story.warnings,
         }
 

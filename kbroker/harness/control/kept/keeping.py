@@ -47,7 +47,7 @@ async def keep(
             with trio.move_on_after(CHECKPOINT_S), suppress(ControlError):  # the library says why
                 report += "\n" + (await perform(hub, "findings", {}))["report"]
         async with hub.lock:
-            await (timeline := Timeline(hub)).collect()
+            await (timeline := Timeline(hub, began_s)).collect()
             time_ms, leaders = SystemClock().wall_ms(), await _checkpoint(hub)
             files: Files = {}
             for node in (nodes := hub.select(None)):

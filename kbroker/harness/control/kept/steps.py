@@ -4,27 +4,35 @@ from __future__ import annotations
 
 from collections import defaultdict
 from dataclasses import dataclass, field
+from enum import Enum
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.broker.apis import APIS
 from kbroker.client.admin.groups import assigned_partitions, subscribed_topics
 from kbroker.client.records.reading import BEGINNING, END
 from kbroker.common.security.principal import ANONYMOUS
 from kbroker.harness.control.acknowledgements import VERBS
-from kbroker.harness.control.failure_report import blamed, rules_text
+from kbroker.harness.control.activity import (
+    READ_ONLY,
+    blamed,
+    leave_reason,
+    partitions,
+    rules_text,
+    served,
+)
 from kbroker.harness.control.history import brief
 from kbroker.harness.control.journal import EMBEDDED_BYTES_MAX
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Hashable, Iterable, Iterator
 
+    from kbroker.harness.control.activity import Activity
     from kbroker.harness.control.journal import Entry
     from kbroker.harness.control.messages import Fields
 
     from .logs import Logs
 
 _ROUTINE: Final = {
-    *(each.name for each in APIS if each.is_read_only),
+    *READ_ONLY,
     *("Heartbeat", "AddPartitionsToTxn", "AddOffsetsToTxn", "InitProducerId"),
     *("GetTelemetrySubscriptions", "PushTelemetry"),
 }
@@ -37,11 +45,35 @@ _UNCERTAIN: Final = ("disconnected", "REQUEST_TIMED_OUT", "NOT_ENOUGH_REPLICAS_A
 _POSITIONS: Final = {BEGINNING: "the earliest offset", END: "the latest offset"}
 
 
+class Action(Enum):
+    """What a step does, with the kind of its row."""
+
+    OPERATION = "test", 1
+    EVENT = "broker", 2
+    ERROR = "error", 3
+    RESOLVED_ERROR = "read", 4
+    WRITE = "write", 5
+    LOOKUP = "read", 6
+    FIRST_FETCH = "read", 7
+    READ = "read", 8
+    WAIT = "read", 9
+    COMMIT = "commit", 10
+    END_TRANSACTION = "commit", 11
+    MEMBERSHIP = "group", 12
+    ADMIN = "admin", 13
+
+
+class Outcome(Enum):
+    COMMITTED = "committed"
+    ABORTED = "aborted"
+    UNKNOWN = "no end seen"
+
+
 @dataclass(slots=True)
 class Step:
     """One thing that happened, or several of the same kind once they are folded."""
 
-    kind: str
+    action: Action
     text: str
     topic: str | None = None
     partition: int | None = None
@@ -54,13 +86,38 @@ class Step:
     first_s: float = 0.0
     last_s: float = 0.0
     times: int = 1
+    values: Hashable = ()  # that the text shows beside the other fields
+    outcome: Outcome | None = None  # of its transaction
+
+    @property
+    def kind(self) -> str:
+        return self.action.value[0]
+
+    @property
+    def key(self) -> Hashable:
+        """What steps must share to be folded."""
+        return self.who, self.action, self.topic, self.partition, self.group, self.values
+
+    @property
+    def is_routine(self) -> bool:
+        return self.action in (Action.LOOKUP, Action.FIRST_FETCH, Action.RESOLVED_ERROR)
 
 
 class Requests:
     """Turns entries, in the order of their arrival, into steps."""
 
-    def __init__(self, logs: Logs, deleted_s: dict[str, float], *, is_complete: bool) -> None:
-        """Take the logs, when each deleted topic was last deleted, and if no entry is missing."""
+    def __init__(
+        self,
+        entries: list[Entry],
+        test: Activity,
+        logs: Logs,
+        deleted_s: dict[str, float],
+        *,
+        is_complete: bool,
+    ) -> None:
+        """Take also when each deleted topic was last deleted, and if no entry is missing."""
+        self._outcomes, self._resolved = _outcomes(entries), test.resolved
+        self._skips = {(each.lookup, each.where) for each in test.skips.values() if each.offset}
         self._first_fetch = "began to fetch" if is_complete else "was fetching"
         self._logs = logs
         self._deleted_s = deleted_s
@@ -70,13 +127,18 @@ class Requests:
         self._written: set[tuple[str | None, int, int]] = set()
 
     def steps(self, entry: Entry) -> Iterator[Step]:
-        for step in (*self._effects(entry), *_errors(entry)):
+        name = entry.body.get("transactional_id")
+        for step in (*self._effects(entry), *_errors(entry, self._resolved)):
             # Clients often share their id, and only their connections tell them apart.
             numbers = self._connections[entry.client_id]
             number = numbers.setdefault((entry.node, entry.connection_id), len(numbers) + 1)
             user = "" if str(entry.principal) == str(ANONYMOUS) else f" as {entry.principal}"
             step.who = f"{entry.client_id or 'a client'} #{number}{user}"
+            if step.action in (Action.WRITE, Action.COMMIT) and entry in self._outcomes:
+                step.outcome = self._outcomes[entry]
+                step.text += f" with the transactional id {name} ({step.outcome.value})"
             step.text += rules_text(entry)
+            step.values = step.values, name, entry.faults
             step.first_s = step.last_s = step.first_s or entry.ended_s or entry.time_s
             yield step
 
@@ -92,37 +154,47 @@ class Requests:
             case "OffsetCommit" | "TxnOffsetCommit":
                 return self._commits(entry, entry.body)
             case "ListOffsets" | "OffsetFetch":
-                return _lookups(entry, entry.body)
+                return _lookups(entry, entry.body, self._skips)
             case "ShareFetch" | "ShareAcknowledge":
                 return _shares(entry, entry.body)
         return () if entry.errors else _changes(entry, entry.body)
 
     def _writes(self, entry: Entry, body: Fields) -> Iterator[Step]:
         if body["acks"] == 0:
-            for name, index, _ in _partitions(entry, body["topic_data"], "partition_data"):
-                yield Step("write", f"sent records to {name}-{index} with acks=0", name)
+            for name, index, _ in partitions(entry, body["topic_data"], "partition_data"):
+                yield Step(
+                    Action.WRITE, f"sent records to {name}-{index} with acks=0", name, values=index
+                )
         for topic, index, offset, _, _ in entry.results:
-            text = f"wrote to {topic}-{index}{_transaction(body)}"
             # A replicated write is stored, and may be fetched, before its response.
-            step = Step("write", text, topic, index, first_s=entry.time_s)
+            step = Step(
+                Action.WRITE, f"wrote to {topic}-{index}", topic, index, first_s=entry.time_s
+            )
             if self._measure(step, entry, offset, offset + 1, 0):
                 if (topic, index, offset) in self._written:
                     step.text += " at the offsets of an earlier write, as an idempotent retry does"
+                    step.values = True
                 self._written.add((topic, index, offset))
             yield step
 
     def _fetches(self, entry: Entry, body: Fields) -> Iterator[Step]:
         is_committed, begun = body["isolation_level"] == 1, []
-        for name, index, part in _partitions(entry, body["topics"]):
+        for name, index, part in partitions(entry, body["topics"]):
             if (entry.connection_id, name, index) not in self._positions:
                 begun.append((name, f"{name}-{index} at {part['fetch_offset']}"))
             self._positions[entry.connection_id, name, index] = part["fetch_offset"]
         if begun:
             level = "read_committed" if is_committed else "read_uncommitted"
             text = f"{self._first_fetch} with {level}: {', '.join(sorted(e for _, e in begun))}"
-            yield Step("read", text, begun[0][0], first_s=entry.time_s)
+            yield Step(
+                Action.FIRST_FETCH,
+                text,
+                begun[0][0],
+                first_s=entry.time_s,
+                values=(is_committed, *begun),
+            )
         for topic, index, stable, end, size in entry.results:
-            step = Step("read", f"fetched from {topic}-{index}", topic, index)
+            step = Step(Action.READ, f"fetched from {topic}-{index}", topic, index)
             offset = self._positions.get((entry.connection_id, topic, index))
             if size and offset is not None:
                 self._measure(step, entry, offset, stable if is_committed else end, size)
@@ -130,12 +202,13 @@ class Requests:
                 yield step
             elif is_committed:
                 text = f"cannot read {topic}-{index} from offset {stable} on: a transaction is open"
-                yield Step("read", text, topic, index)
+                yield Step(Action.WAIT, text, topic, index, values=stable)
 
     def _commits(self, entry: Entry, body: Fields) -> Iterator[Step]:
-        for topic, index, part in _served(entry, body):
-            text = f"committed {topic}-{index} for group {body['group_id']}{_transaction(body)}"
-            step = Step("commit", text, group=body["group_id"], commits=[part["committed_offset"]])
+        for topic, index, part in served(entry, body):
+            text = f"committed {topic}-{index} for group {body['group_id']}"
+            step = Step(Action.COMMIT, text, group=body["group_id"], values=(topic, index))
+            step.commits = [part["committed_offset"]]
             if not self._was_deleted_after(entry, topic):
                 step.topic, step.partition = topic, index
             yield step
@@ -156,7 +229,22 @@ class Requests:
         return False
 
 
-def _errors(entry: Entry) -> Iterator[Step]:
+def _outcomes(entries: list[Entry]) -> dict[Entry, Outcome]:
+    """Return how the producer has ended the transaction of each write and commit."""
+    found: dict[Entry, Outcome] = {}
+    next_ends: dict[str, Outcome] = {}
+    for entry in reversed(entries):
+        if not (name := entry.body.get("transactional_id")):
+            continue
+        if entry.api == "InitProducerId":  # it follows an abort by a timeout or another producer
+            next_ends.pop(name, None)
+        elif entry.api == "EndTxn" and (entry.was_carried_out or not entry.has_failed):
+            next_ends[name] = Outcome.COMMITTED if entry.body["committed"] else Outcome.ABORTED
+        found[entry] = next_ends.get(name, Outcome.UNKNOWN)
+    return found
+
+
+def _errors(entry: Entry, resolved: set[tuple[Entry, str]]) -> Iterator[Step]:
     is_waiting = entry.outcome == "pending" and (entry.faults or not entry.api.endswith("Fetch"))
     if not (entry.has_failed or is_waiting):
         return
@@ -171,76 +259,70 @@ def _errors(entry: Entry) -> Iterator[Step]:
             result += "; its records may be stored"
         is_missing = error in ("UNKNOWN_TOPIC_OR_PARTITION", "INVALID_TOPIC_EXCEPTION")
         topic = next((each for each in names if each in topics and not is_missing), None)
-        yield Step("error", f"{what} on node {entry.node} {result}", topic, group=group)
+        step = Step(Action.ERROR, f"{what} on node {entry.node} {result}", topic, group=group)
+        step.values = entry.api, *names, entry.node, error, message, entry.was_carried_out
+        if (entry, error) in resolved:
+            step.action, step.text = Action.RESOLVED_ERROR, f"{step.text} (resolved later)"
+        yield step
 
 
-def _partitions(
-    entry: Entry, topics: list[Fields], inner: str = "partitions"
-) -> Iterator[tuple[str | None, int, Fields]]:
-    """Yield the partitions in a request's body, with their topics' names in place of ids."""
-    parts = (each for topic in topics for each in topic.get(inner, ()) if "more" not in each)
-    named = ((each.topic, each.partition) for each in entry.targets if each.partition is not None)
-    return ((*where, part) for where, part in zip(named, parts, strict=False))
-
-
-def _served(entry: Entry, body: Fields) -> Iterator[tuple[str | None, int, Fields]]:
-    failed = {(name, index) for _, name, index, _ in entry.failed_parts}
-    for topic, index, part in _partitions(entry, body["topics"]):
-        if failed.isdisjoint([(topic, index), (None, index), (None, None)]):
-            yield topic, index, part
-
-
-def _transaction(body: Fields) -> str:
-    return f" in a transaction of {name}" if (name := body.get("transactional_id")) else ""
-
-
-def _lookups(entry: Entry, body: Fields) -> Iterator[Step]:
+def _lookups(
+    entry: Entry, body: Fields, skips: set[tuple[Entry, tuple[str | None, int]]]
+) -> Iterator[Step]:
     found = {(topic, index): offset for topic, index, offset, _, _ in entry.results}
     if entry.api == "ListOffsets":
-        for topic, index, part in _served(entry, body):
+        for topic, index, part in served(entry, body):
             what = _POSITIONS.get(part["timestamp"], f"the timestamp {part['timestamp']}")
             offset = found.get((topic, index), -1)
             text = f"looked up {what} of {topic}-{index}: {offset if offset >= 0 else 'none'}"
-            yield Step("read", text, topic)
+            step = Step(Action.LOOKUP, text, topic, values=(index, part["timestamp"], offset))
+            if (entry, (topic, index)) in skips:
+                step.action = Action.READ
+                step.text += ", and began there, which skipped the earlier offsets"
+            yield step
     elif found:
         group = "".join(entry.named("group"))
         listed = (
             f"{t}-{i} {f'at {at}' if at >= 0 else 'has none'}" for (t, i), at in found.items()
         )
         text = f"looked up the committed offsets of group {group}: {', '.join(sorted(listed))}"
-        yield Step("read", text, group=group)
+        yield Step(Action.LOOKUP, text, group=group, values=entry.results)
 
 
 def _shares(entry: Entry, body: Fields) -> Iterator[Step]:
     group = body["group_id"]
-    for topic, index, part in _served(entry, body):
+    for topic, index, part in served(entry, body):
         for batch in part["acknowledgement_batches"]:
             types = batch.get("acknowledge_types", ())
             if verbs := " or ".join(verb for kind, verb in VERBS.items() if kind in types):
                 span = range(batch["first_offset"], batch["last_offset"] + 1)
+                values = topic, index, frozenset(types)
                 text = f"{verbs} records of {topic}-{index} for group {group}"
-                yield Step("commit", text, group=group, span=span, first_s=entry.time_s)
+                yield Step(
+                    Action.COMMIT, text, group=group, span=span, first_s=entry.time_s, values=values
+                )
     for topic, index, offset, end, delivery in entry.results:
         text = f"acquired records of {topic}-{index} for group {group}, in delivery {delivery}"
-        yield Step("read", text, topic, index, group, range(offset, end))
+        yield Step(Action.READ, text, topic, index, group, range(offset, end), values=delivery)
 
 
 def _changes(entry: Entry, body: Fields) -> Iterator[Step]:
     name = body.get("transactional_id")
     if entry.api in ("JoinGroup", "SyncGroup", "LeaveGroup") or "GroupHeartbeat" in entry.api:
-        yield from (Step("group", e, group=body["group_id"]) for e in _membership(entry, body))
+        for text, values in _membership(entry, body):
+            yield Step(Action.MEMBERSHIP, text, group=body["group_id"], values=values)
     elif entry.api == "EndTxn":
-        verb = "committed" if body["committed"] else "aborted"
-        yield Step("commit", f"{verb} a transaction of {name}")
+        outcome = Outcome.COMMITTED if body["committed"] else Outcome.ABORTED
+        text = f"{outcome.value} a transaction of {name}"
+        yield Step(Action.END_TRANSACTION, text, outcome=outcome)
     elif entry.api == "InitProducerId" and name:
-        yield Step("admin", f"initialized the transactional id {name}")
+        yield Step(Action.ADMIN, f"initialized the transactional id {name}", values=entry.api)
     elif entry.api not in _ROUTINE:
-        yield Step(
-            "admin", f"sent {entry.api} {brief(body)}", min(entry.named("topic"), default=None)
-        )
+        topic, values = min(entry.named("topic"), default=None), (entry.api, repr(body))
+        yield Step(Action.ADMIN, f"sent {entry.api} {brief(body)}", topic, values=values)
 
 
-def _membership(entry: Entry, body: Fields) -> Iterator[str]:
+def _membership(entry: Entry, body: Fields) -> Iterator[tuple[str, Hashable]]:
     group, epoch = f"group {body['group_id']}", body.get("member_epoch", 1)
     if entry.api == "JoinGroup" or epoch == 0:
         topics = body.get("subscribed_topic_names") or subscribed_topics(entry.embedded)
@@ -250,15 +332,16 @@ def _membership(entry: Entry, body: Fields) -> Iterator[str]:
             "rebalance timeout in ms": body.get("rebalance_timeout_ms"),
             "reason": body.get("reason"),
         }
-        yield f"joined {group}{_details(about)}"
+        yield f"joined {group}{_details(about)}", ("JoinGroup", *about.values())
     if entry.api == "LeaveGroup" or epoch < 0:
-        reason = " ".join(each.get("reason") or "" for each in body.get("members", ()))
-        yield f"left {group}{_details({'reason': reason.strip()})}"
+        reason = leave_reason(body)
+        yield f"left {group}{_details({'reason': reason})}", ("LeaveGroup", reason)
     elif entry.api == "SyncGroup" or entry.results:
         assigned = [*assigned_partitions(entry.embedded), *(each[:2] for each in entry.results[1:])]
         listed = ", ".join(sorted(f"{topic}-{index}" for topic, index in assigned))
         is_cut = len(entry.embedded) == EMBEDDED_BYTES_MAX
-        yield f"was assigned {listed or ('its part' if is_cut else 'no partitions')} in {group}"
+        text = f"was assigned {listed or ('its part' if is_cut else 'no partitions')} in {group}"
+        yield text, ("SyncGroup", *assigned)
 
 
 def _details(values: dict[str, Any]) -> str:

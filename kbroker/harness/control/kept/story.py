@@ -26,12 +26,14 @@ class Row(NamedTuple):
     partition: int | None
     offset: int | None
     group: str | None
+    is_routine: bool = False  # a lookup, a first fetch or a resolved error
 
 
 class Story(NamedTuple):
     rows: list[Row]
     warnings: list[str]  # about what is missing
     absent_nodes: list[tuple[int, str]]  # each with its state
+    start: int = 0  # the number of rows from before the test
 
 
 NO_STORY: Final = Story([], ["The kbroker that wrote this file kept no timeline."], [])
@@ -39,11 +41,13 @@ NO_STORY: Final = Story([], ["The kbroker that wrote this file kept no timeline.
 
 def checked_story(fields: Any) -> Story:
     """Return the story with short, printable texts. Raises ValueError or TypeError."""
-    rows, warnings, nodes = (_list(each, ROWS_MAX) for each in fields)
+    given = Story(*fields)
+    rows, warnings, nodes = (_list(each, ROWS_MAX) for each in given[:3])
     return Story(
         [_checked_row(Row(*each)) for each in rows],
         [_text(each, TEXT_MAX) for each in warnings],
         [(_number(node), _text(state)) for node, state in nodes],
+        min(_number(given.start), len(rows)),
     )
 
 
@@ -52,7 +56,7 @@ def shortened(text: str, characters_max: int) -> str:
 
 
 def _checked_row(row: Row) -> Row:
-    if row.kind not in KINDS:
+    if row.kind not in KINDS or type(row.is_routine) is not bool:
         raise ValueError("its timeline has an unknown kind of row")
     return Row(
         _number(row.first_ms),
@@ -66,6 +70,7 @@ def _checked_row(row: Row) -> Row:
         None if row.partition is None else _number(row.partition),
         None if row.offset is None else _number(row.offset),
         None if row.group is None else _text(row.group),
+        row.is_routine,
     )
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 from typing import TYPE_CHECKING, Final
@@ -11,17 +10,20 @@ import trio
 
 from kbroker.common.containment import contained
 from kbroker.common.text import count_text
-from kbroker.harness.control.errors import ControlError
+from kbroker.harness.control.activity import Activity, activity_of
 from kbroker.harness.control.failure_report import PATIENCE_S, absent_nodes
 from kbroker.harness.control.history import EVENTS_MAX, Event
 from kbroker.harness.control.operations.requests import find_entries
+from kbroker.harness.control.record_texts import decode_fields, record_text
 from kbroker.harness.control.targets import Filter
 
 from .logs import Logs
-from .steps import Requests, Step
-from .story import NUMBER_MAX, ROWS_MAX, SAMPLES_MAX, Row, Story, checked_story, shortened
+from .steps import Action, Requests, Step
+from .story import NUMBER_MAX, ROWS_MAX, SAMPLES_MAX, Row, Story, checked_story
 
 if TYPE_CHECKING:
+    from collections.abc import Hashable
+
     from kbroker.common.inputs import TopicArgument
     from kbroker.harness.control.calls import Files
     from kbroker.harness.control.hub import Hub
@@ -31,17 +33,18 @@ if TYPE_CHECKING:
 SHORT_ROWS_MAX: Final = 50  # a timeline of up to so many rows keeps its exact order
 FIRST_ROWS: Final = 200  # of one that is too long; the others are its last rows
 COMMITS_MAX: Final = 8  # that a row lists
-FIELD_CHARACTERS_MAX: Final = 120
 USUAL_AGE_S: Final = 3600  # a timestamp that is further from the request's time is shown
 _TRAFFIC: Final = ("write", "read", "commit")
+_ERRORS: Final = (Action.ERROR, Action.RESOLVED_ERROR)
 _REFUSALS: Final = {"connection": "closed a connection from ", "registry": "refused ", "batch": ""}
 
 
 class Timeline:
     """Call `collect` before the logs are copied, so that they have the records of all requests."""
 
-    def __init__(self, hub: Hub) -> None:
+    def __init__(self, hub: Hub, began_s: float) -> None:
         self._hub = hub
+        self._began_s = began_s
         self._entries: list[Entry] = []
         self._absent: dict[int, str] = {}
         self._warnings = ["The requests of clients are missing: a node did not respond."]
@@ -59,7 +62,9 @@ class Timeline:
     async def _story(self, files: Files) -> Story:
         history, logs, warnings = self._hub.history, Logs(files), list(self._warnings)
         recreated = [each for each in history.of("recreate_topic") if not each.has_failed]
-        steps = await trio.to_thread.run_sync(self._steps, logs, history.all(), recreated)
+        test = await activity_of(self._entries, history, self._began_s)
+        events = [_step_of(each, is_resolved=history.is_resolved(each)) for each in history.all()]
+        before, steps = await trio.to_thread.run_sync(self._steps, test, logs, events, recreated)
         if not self._entries and not warnings:
             warnings.append("The brokers served no request of a client.")
         if history.has_dropped:
@@ -67,15 +72,23 @@ class Timeline:
         if (excess := len(steps) - ROWS_MAX) > 0:
             del steps[FIRST_ROWS : FIRST_ROWS + excess]
             warnings.append(f"After row {FIRST_ROWS}, {count_text(excess, 'row')} did not fit.")
-        samples = await trio.to_thread.run_sync(_samples, steps, logs)
-        decoded = await self._decode([each for records in samples for each in records])
+        if (excess := len(before) + len(steps) - ROWS_MAX) > 0:
+            del before[:excess]
+            warnings.append(f"{count_text(excess, 'row')} from before the test did not fit.")
+        steps = before + steps
+        samples = await trio.to_thread.run_sync(_samples, steps, len(before), logs)
+        sampled = [each for records in samples for each in records]
+        decoded = await decode_fields(self._hub, sampled, PATIENCE_S)
         rows = [
             _row(step, steps[0].first_s, [_record_text(each, step, decoded) for each in records])
             for step, records in zip(steps, samples, strict=True)
         ]
-        return checked_story(Story(rows, warnings, list(self._absent.items())))
+        return checked_story(Story(rows, warnings, list(self._absent.items()), len(before)))
 
-    def _steps(self, logs: Logs, events: list[Event], recreated: list[Event]) -> list[Step]:
+    def _steps(
+        self, test: Activity, logs: Logs, events: list[Step], recreated: list[Event]
+    ) -> tuple[list[Step], list[Step]]:
+        """Return the folded steps before the test, and those since its start."""
         deleted = [(each.time_s, each.topic or "") for each in recreated]
         for entry in self._entries:
             if entry.api == "DeleteTopics":
@@ -84,9 +97,9 @@ class Timeline:
                     (entry.time_s, each) for each in entry.named("topic") if each not in spared
                 )
         deleted_s = {topic: time_s for time_s, topic in sorted(deleted)}
-        requests = Requests(logs, deleted_s, is_complete=not self._warnings)
+        requests = Requests(self._entries, test, logs, deleted_s, is_complete=not self._warnings)
         steps = [step for entry in self._entries for step in requests.steps(entry)]
-        steps = sorted([*steps, *map(_step_of, events)], key=lambda each: each.first_s)
+        steps = sorted([*steps, *events], key=lambda each: each.first_s)
         started: dict[str, TopicArgument] = {}
         for topic in self._hub.seed.topics:
             started.setdefault(topic.name, topic)
@@ -95,19 +108,13 @@ class Timeline:
             # A fixture's broker starts ahead of its test, and so does not know when that began.
             text = f"had started earlier, with the topics {topics}"
             steps.insert(0, _step_of(Event(zero_s, "test", text)))
+        count = sum(each.first_s < test.began_s for each in steps)
+        before, steps = fold(steps[:count], across=_TRAFFIC), steps[count:]
+        if before:
+            steps.insert(0, _step_of(Event(test.began_s, "test", "began")))
         exact = fold(steps, across=())
-        return exact if len(exact) <= SHORT_ROWS_MAX else fold(steps, across=_TRAFFIC)
-
-    async def _decode(self, records: list[Record]) -> dict[bytes, str]:
-        """Return the JSON of keys and values that have a schema. The others are shown as bytes."""
-        if (registry := self._hub.registry) is not None and not await self._hub.lost_majority():
-            fields = sorted(
-                {field for each in records for field in (each.key, each.value) if field}
-            )
-            with trio.move_on_after(PATIENCE_S), suppress(ControlError):
-                texts = await registry.decode_all([(each, None) for each in fields])
-                return {f: t for f, t in zip(fields, texts, strict=True) if isinstance(t, str)}
-        return {}
+        is_short = sum(not each.is_routine for each in exact) <= SHORT_ROWS_MAX
+        return before, exact if is_short else fold(steps, across=_TRAFFIC)
 
 
 def _topic_text(topic: TopicArgument) -> str:
@@ -117,36 +124,43 @@ def _topic_text(topic: TopicArgument) -> str:
     return f"{name} ({', '.join(about)})" if about else name
 
 
-def _step_of(event: Event) -> Step:
+def _step_of(event: Event, *, is_resolved: bool = False) -> Step:
     who = event.kind if event.kind in ("test", "registry") else "broker"
-    kind = "error" if event.has_failed or event.kind in _REFUSALS else who
-    step = Step(kind, _REFUSALS.get(event.kind, "") + event.text, event.topic, group=event.group)
-    if event.found is not None:
-        step.kind, step.records = "read", event.found
+    text = _REFUSALS.get(event.kind, "") + event.text + " (resolved later)" * is_resolved
+    # An event has no other fields: its text is the operation with its arguments, or a message.
+    step = Step(Action.EVENT, text, event.topic, group=event.group, values=event.text)
+    if event.has_failed or event.kind in _REFUSALS:
+        step.action = Action.RESOLVED_ERROR if is_resolved else Action.ERROR
+    elif event.found is not None:
+        step.action, step.records = Action.READ, event.found
+    elif event.kind == "test":
+        step.action = Action.OPERATION
     return replace(step, who=who, first_s=event.time_s, last_s=event.time_s)
 
 
 def fold(steps: list[Step], across: tuple[str, ...]) -> list[Step]:
-    """Join equal steps, if only rows of the kinds in `across` have begun between them.
+    """Join equal steps, if only routine rows and those of the kinds in `across` are between them.
 
     Equal errors are joined up to the next operation of the test, since clients retry all the time.
     """
     rows: list[Step] = []
-    growing: dict[tuple[str, str], Step] = {}
+    growing: dict[Hashable, Step] = {}
     for step in steps:
-        row = growing.get(key := (step.who, step.text))
+        row = growing.get(key := step.key)
         if row is None or not _extend(row, step):
-            if step.kind == "test":
+            if step.action is Action.OPERATION:
                 growing.clear()
-            elif step.kind not in across:
-                growing = {key: each for key, each in growing.items() if each.kind == "error"}
+            elif step.kind not in across and not step.is_routine:
+                growing = {key: each for key, each in growing.items() if each.action in _ERRORS}
             growing[key] = replace(step, commits=list(step.commits))
             rows.append(growing[key])
     return rows
 
 
 def _extend(row: Step, step: Step) -> bool:
-    """Add a step to a row, unless that would hide a jump of its offsets."""
+    """Add a step to a row, unless that would hide a jump of its offsets or another outcome."""
+    if row.outcome is not step.outcome:
+        return False
     if row.span is None or step.span is None or row.span == step.span:
         if row.span != step.span or step.commits < row.commits[-1:]:
             return False
@@ -161,14 +175,16 @@ def _extend(row: Step, step: Step) -> bool:
     return True
 
 
-def _samples(steps: list[Step], logs: Logs) -> list[list[Record]]:
-    """Return the first records of each row, unless an earlier row has these offsets.
+def _samples(steps: list[Step], start: int, logs: Logs) -> list[list[Record]]:
+    """Return the first records of each row, unless an earlier one since `start` has them.
 
     A group's last commit gets the next record, which is often the one that its consumer failed on.
     """
     last_commits = {(e.group, e.topic, e.partition): e for e in steps if e.commits}
     samples, spans = [], dict[str, list[range]]()
-    for step in steps:
+    for number, step in enumerate(steps):
+        if number == start:
+            spans.clear()
         records: list[Record] = []
         partition = f"{step.topic}-{step.partition}"
         if step.topic and last_commits.get((step.group, step.topic, step.partition)) is step:
@@ -183,17 +199,9 @@ def _samples(steps: list[Step], logs: Logs) -> list[list[Record]]:
 
 
 def _record_text(record: Record, step: Step, decoded: dict[bytes, str]) -> str:
-    def shown(field: bytes | None) -> str:
-        if not field:
-            return "null" if field is None else "empty"
-        start = field[: 4 * FIELD_CHARACTERS_MAX].decode(errors="backslashreplace")
-        return shortened(decoded.get(field, start), FIELD_CHARACTERS_MAX)
-
-    parts = [f"{record.offset}: key {shown(record.key)}", f"value {shown(record.value)}"]
-    if abs(record.timestamp / 1000 - step.first_s) > USUAL_AGE_S:
-        parts.append(f"timestamp {record.timestamp}")
-    parts += (f"header {name}={shown(each)}" for name, each in record.headers[:SAMPLES_MAX])
-    return ", ".join(parts)
+    is_unusual = abs(record.timestamp / 1000 - step.first_s) > USUAL_AGE_S
+    timestamp = f"timestamp {record.timestamp}, " if is_unusual else ""
+    return f"{record.offset}: {timestamp}{record_text(record, decoded)}"
 
 
 def _row(step: Step, zero_s: float, samples: list[str]) -> Row:
@@ -218,4 +226,6 @@ def _row(step: Step, zero_s: float, samples: list[str]) -> Row:
     first_ms, last_ms = (round((each - zero_s) * 1000) for each in (step.first_s, step.last_s))
     offset = span.start if span and step.topic else None
     links = step.topic, step.partition, offset, step.group
-    return Row(first_ms, last_ms, step.kind, step.who, text, step.times, samples, *links)
+    return Row(
+        first_ms, last_ms, step.kind, step.who, text, step.times, samples, *links, step.is_routine
+    )

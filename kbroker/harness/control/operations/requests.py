@@ -45,9 +45,13 @@ async def find(
 
 
 async def find_entries(
-    hub: Hub, wanted: Filter, failed: bool | None = None, last: int | None = None
+    hub: Hub,
+    wanted: Filter,
+    failed: bool | None = None,
+    last: int | None = None,
+    since_s: float = 0,
 ) -> tuple[list[Entry], list[str]]:
-    """Return the entries of all journals, oldest first, and a warning if some were dropped."""
+    """Return all journals' entries, oldest first, and a warning if any after `since_s` is gone."""
     entries, dropped = hub.journal.find(wanted, failed, last), list(hub.journal.dropped.items())
     for each in hub.select(wanted.node):
         with suppress(LinkClosed):  # the hub has what it handed over
@@ -57,7 +61,7 @@ async def find_entries(
             entries += (Entry(*packed) for packed in found)
             dropped += gone.items()
     entries = sorted(entries, key=attrgetter("time_s"))[-(last or 0) :]
-    since_s = entries[0].time_s if len(entries) == last else 0
+    since_s = entries[0].time_s if len(entries) == last else since_s
     incomplete = {
         name
         for (node_id, name), time_s in dropped

@@ -2,6 +2,7 @@
 
 import os
 import random
+import time
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 
@@ -31,11 +32,13 @@ def check_partition(topic: str, partition: int | None, count: int) -> None:
 
 async def write_records(
     cluster: Cluster, topic: str, records: Sequence[GivenRecord], batch_bytes: int = BATCH_BYTES
-) -> None:
+) -> dict[int, int]:
+    """Write records, and return the first offset in each of their partitions."""
     # Seeded, so that records without a key go to the same partitions in every run.
     producer = Producer(cluster, topic, random.Random(0), batch_bytes=batch_bytes)
     await producer.start()
     await _send(producer, topic, records)
+    return producer.first_offsets
 
 
 async def write_entries(
@@ -51,10 +54,14 @@ async def write_entries(
     for _, alike in groupby(batched, type):
         run = list(alike)
         if records := [each for each in run if isinstance(each, GivenRecord)]:
-            await write_records(cluster, topic, records, batch_bytes)
+            _note_writes(hub, topic, await write_records(cluster, topic, records, batch_bytes))
         await _write_batches(hub, cluster, topic, [e for e in run if isinstance(e, Batch)], count)
         for transaction in (each for each in run if isinstance(each, Transaction)):
-            await _write_transaction(cluster, topic, transaction)
+            await _write_transaction(hub, cluster, topic, transaction)
+
+
+def _note_writes(hub: Hub, topic: str, first_offsets: dict[int, int]) -> None:
+    hub.history.writes.extend((time.time(), (topic, i), at) for i, at in first_offsets.items())
 
 
 def offsets_needed(entries: Iterable[Entry], partition_count: int) -> int:
@@ -84,7 +91,8 @@ async def _write_batches(
         )
     ends = {}
     for index, listed in encoded.items():
-        await offsets_for(cluster, {(topic, index): END})  # waits for the leader
+        (start,) = (await offsets_for(cluster, {(topic, index): END})).values()  # awaits a leader
+        _note_writes(hub, topic, {index: start})
         (leader,) = hub.select(cluster.leader(topic, index))
         ends[topic, index] = await leader.ask(
             Calls.append_batches, topic=topic, partition=index, batches=listed
@@ -109,7 +117,9 @@ def _by_partition(batch: Batch, partition_count: int) -> Iterator[Batch]:
     return (batch._replace(records=records, partition=index) for index, records in found.items())
 
 
-async def _write_transaction(cluster: Cluster, topic: str, transaction: Transaction) -> None:
+async def _write_transaction(
+    hub: Hub, cluster: Cluster, topic: str, transaction: Transaction
+) -> None:
     # By default an id of its own, so that two calls at once do not fence each other.
     name = f"kbroker-{transaction.name or os.urandom(8).hex()}"
     producer = TransactionalProducer(cluster, topic, name, random.Random(0), codec=Codec.NONE)
@@ -127,6 +137,7 @@ async def _write_transaction(cluster: Cluster, topic: str, transaction: Transact
     except ClientError:
         await producer.abort()  # or it would hide later records until it times out
         raise
+    _note_writes(hub, topic, producer.first_offsets)
     if transaction.stays_open:
         return
     await (producer.commit() if transaction.is_committed else producer.abort())

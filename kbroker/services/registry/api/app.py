@@ -82,12 +82,12 @@ ROUTES: Final[dict[str, Methods]] = {
 class _Guarded(Guarded):
     """Guards that ask for a login, and refuse in the form that Confluent's clients can read."""
 
-    on_refusal: Callable[[str], None]
+    on_refusal: Callable[[str, str | None], None]
     scheme = "Basic"
     unauthorized = "The login is missing or wrong. Send it with HTTP Basic authentication."
 
     def refuse(self, status: HTTPStatus, message: str) -> Response:
-        self.on_refusal(f"{status:d} {message}")
+        self.on_refusal(f"{status:d} {message}", None)
         response = error_response(status, message, error_code=status)
         if status is HTTPStatus.UNAUTHORIZED:
             response.headers["WWW-Authenticate"] = 'Basic realm="Schema Registry"'
@@ -101,26 +101,32 @@ def registry_app(
     *,
     validates: bool = True,
     is_strict: bool = False,
-    on_refusal: Callable[[str], None] = lambda _: None,
+    on_refusal: Callable[[str, str | None], None] = lambda *_: None,
+    on_registration: Callable[[str], None] = lambda _: None,
 ) -> ASGIApp:
     """Create the application, which is open to all unless it has a `login`.
 
     `validates` is the default of the config `validateNewSchemas`. With `is_strict`, the registry
-    refuses the requests that Confluent's refuses, instead of warning about them.
+    refuses the requests that Confluent's refuses, instead of warning about them. `on_refusal`
+    gets a text, and the subject if something of it was not found.
     """
     tolerance = Tolerance(is_strict=is_strict)
 
     async def respond(request: Request) -> Response:
         accept = ",".join(request.headers.getlist("accept"))
         media_type = media_types.response_type(accept)
+        path: dict[str, str] = {}
         try:
             handle, path = _find_handler(request)
             media_types.check(request.headers.get("content-type"), accept, tolerance)
             text = await serve(request, handle, path)
         except RegistryError as error:
-            on_refusal(f"{request.method} {request.scope['path']}: {error.status:d} {error}")
+            what = f"{request.method} {request.scope['path']}: {error.status:d} {error}"
+            on_refusal(what, path.get("subject") if error.status == HTTPStatus.NOT_FOUND else None)
             content = json.dumps({"error_code": error.code, "message": str(error)})
             return Response(content, error.status, media_type=media_type)
+        if handle is registration.register:
+            on_registration(path["subject"])
         if text == "null":
             return Response(status_code=HTTPStatus.NO_CONTENT)
         return Response(text, media_type=media_type)

@@ -4,6 +4,7 @@ import json
 import os
 import socket
 import subprocess
+import time
 import urllib.request
 
 import jsonschema
@@ -238,6 +239,15 @@ def test_the_report_has_the_errors_and_the_log_of_only_its_broker(host, start):
     text = host.ask("report", broker=started["broker"])["text"]
     assert text.startswith(f"Kafka at {started['bootstrap']}\nLast errors:\n  1 x Produce t")
     assert "zookeeper.connect" in text.partition("\nLog:\n")[2]
+
+    host.call(started["broker"], "faults/clear")
+    host.call(started["broker"], "configs/set", topic="t", configs={"cleanup.policy": "compact"})
+    assert subprocess.run(command, input=b"no key\n", capture_output=True).returncode == 1
+    failed = {"broker": started["broker"], "failed_test": "test_it"}
+    assert "without a key" in host.ask("report", **failed)["text"].partition("\nLog:\n")[2]
+    later = host.ask("report", **failed, began_ms=int(time.time() * 1000) + 1)["text"]
+    assert "INVALID_RECORD" not in later
+    assert "zookeeper.connect" in later
 
 
 @pytest.mark.slow

@@ -1,0 +1,258 @@
+"""The report is about the failed test, also if earlier tests have used its broker."""
+
+import json
+from contextlib import closing
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+
+from kbroker.compat.kit import waiting
+from kbroker.compat.kit.waiting import TIMEOUT_S
+from kbroker.harness.control import journal, state_report
+from kbroker.testing import broker
+from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
+from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
+from kbroker.wire.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsTopic,
+)
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from kbroker.wire.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+)
+from kbroker.wire.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
+from kbroker.wire.messages.sync_group import SyncGroupRequest
+from tests.kbroker.harness.control.clients import Clients, ask, send
+from tests.kbroker.testing.inner import Session
+
+from .failed_tests import SMALL, begin_test, report
+
+pytestmark = pytest.mark.kafka(topics=["t:1", "other:1"], settings=SMALL)
+ABORTED = {"transaction": "abort", "records": ["x", "y", "z"]}
+SHARING = """
+import pytest
+from kbroker.testing import broker
+
+@pytest.fixture(scope="session")
+def shared():
+    with broker(["t:1"]) as kafka:
+        yield kafka
+
+def test_first(shared):
+    shared.produce("t", ["a", "b"])
+
+def test_second(shared):
+    shared.produce("t", ["c"])
+    assert False
+"""
+
+
+def load_coordinator(kafka):
+    """Wait as a client does, which leaves errors in the journal that it has resolved."""
+    waiting.until(lambda: not ask(kafka, FindCoordinatorRequest(key="g"), 3).error_code)
+    waiting.until(lambda: not ask(kafka, OffsetFetchRequest(group_id="g", topics=[]), 7).error_code)
+
+
+def commit(kafka, group, offset):
+    load_coordinator(kafka)
+    topic = OffsetCommitRequestTopic(
+        name="t", partitions=[OffsetCommitRequestPartition(committed_offset=offset)]
+    )
+    ask(kafka, OffsetCommitRequest(group_id=group, topics=[topic]), 8)
+
+
+def fetch(kafka, offset):
+    wanted = FetchPartition(fetch_offset=offset, partition_max_bytes=1000)
+    ask(kafka, FetchRequest(topics=[FetchTopic(topic="t", partitions=[wanted])]), 12)
+
+
+def look_up(kafka, topic, *, creates=False):
+    topics = [MetadataRequestTopic(name=topic)]
+    ask(kafka, MetadataRequest(topics=topics, allow_auto_topic_creation=creates))
+
+
+def create(kafka, name, replicas=1):
+    topic = CreatableTopic(name=name, num_partitions=1, replication_factor=replicas)
+    ask(kafka, CreateTopicsRequest(topics=[topic], timeout_ms=30_000))
+
+
+def line(kafka, start):
+    (found,) = (each for each in report(kafka) if each.strip().startswith(start))
+    return found.strip()
+
+
+def test_the_last_of_many_tests_gets_its_own_records_group_and_errors(kafka, monkeypatch):
+    kafka.produce("t", ["old", ABORTED])
+    for number in range(24):
+        commit(kafka, f"a{number}", 1)
+    look_up(kafka, "b@d")
+    begin_test(monkeypatch)
+    kafka.produce("t", [{"value": "new", "timestamp": 5}])
+    commit(kafka, "a0", 1)  # as a consumer does that commits periodically
+    commit(kafka, "own", 1)
+    fetch(kafka, 0)
+    assert report(kafka) == [
+        "Topics:",
+        "  t: 1 record in this test, and 4 from before it",
+        "    t-0 at 5: key null, value new",
+        "    fetched by kbroker, including records from before this test",
+        "  not used in this test: other",
+        "Group own: Empty, 0 members, lag 1",
+        "Groups that were idle in this test:",
+        "  24 other groups",
+        "To have the clients checked for mistakes, run again with KBROKER_TEST_CHECK=true.",
+    ]
+
+
+def test_a_write_that_nobody_fetches_is_marked_beside_the_idle_groups(kafka, monkeypatch):
+    with Clients(kafka) as clients:
+        clients.consume("listener", "other")
+        kafka.wait.group("listener", members=1)
+        commit(kafka, "stopped", 0)
+        begin_test(monkeypatch)
+        send(clients.producer(), "t", b"a")
+        lines = report(kafka)
+    assert "    t-0 at 0 (not fetched by any client): key null, value a" in lines
+    assert "  stopped: Empty, 0 members, for t" in lines
+    assert any("listener: Stable, 1 member, " in e and e.endswith("for other") for e in lines)
+
+
+def test_nothing_is_called_unfetched_or_earlier_if_the_journal_lacks_requests(monkeypatch):
+    monkeypatch.setattr(journal, "ENTRIES_MAX", 1)
+    with broker(["t:1"], in_process=True) as kafka:
+        kafka.produce("t", ["old"])
+        begin_test(monkeypatch)
+        kafka.produce("t", ["new"])
+        for offset in (0, 2):
+            fetch(kafka, offset)
+        text = "\n".join(report(kafka))
+    assert "  t: 2 records\n" in text
+    assert "not fetched" not in text
+    assert "The journal has dropped older requests" in text
+
+
+def test_a_member_that_has_disconnected_is_called_gone(kafka):
+    load_coordinator(kafka)
+    keys = {"group_id": "g", "protocol_type": "p", "session_timeout_ms": 60_000}
+    keys["rebalance_timeout_ms"] = 60_000
+    joined = ask(kafka, JoinGroupRequest(**keys, protocols=[JoinGroupRequestProtocol("a")]), 3)
+    ask(kafka, SyncGroupRequest(group_id="g", generation_id=1, member_id=joined.member_id), 2)
+    waiting.until(lambda: "Stable, 1 member (1 gone or silent)" in line(kafka, "Group g"))
+    assert "(gone without leaving the group; its last request was " in line(kafka, "kbroker:")
+
+
+def test_a_connected_member_is_called_silent_only_after_a_while(monkeypatch):
+    with broker(["t:1"], settings=SMALL, in_process=True) as kafka, Clients(kafka) as clients:
+        clients.consume("g", "t", heartbeat_interval_ms=30_000)
+        kafka.wait.group("g", members=1)
+        monkeypatch.setattr(state_report, "SILENCE_MIN_S", 600)
+        assert line(kafka, "rdkafka:") == "rdkafka: t-0"
+        monkeypatch.setattr(state_report, "SILENCE_MIN_S", 0)
+        assert line(kafka, "rdkafka:").startswith("rdkafka: t-0 (silent; its last request was ")
+
+
+def test_markers_and_hidden_records_are_no_lag(kafka):
+    kafka.produce("t", [ABORTED])
+    commit(kafka, "g", 0)
+    producer = Producer(kafka.client_settings() | {"transactional.id": "x"})
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    send(producer, "t", b"open")
+    lines = report(kafka)
+    producer.abort_transaction(TIMEOUT_S)
+    del producer
+    assert "  t: 4 records, 3 aborted, 1 held back" in lines
+    assert any("holds back t-0 from offset 4 on" in e and "x wrote that" in e for e in lines)
+    assert "    t-0 at 2 (aborted): key null, value z" in lines
+    assert "Group g: Empty, 0 members, lag 0" in lines
+
+
+def test_only_errors_that_the_client_has_not_resolved_are_listed(kafka):
+    for name in ("changelog", "missing"):
+        look_up(kafka, name)
+    create(kafka, "changelog")
+    assert line(kafka, "1 x Metadata").split()[3] == "missing"
+
+
+def test_the_only_earlier_error_is_the_failed_creation_of_a_topic_in_use(kafka, monkeypatch):
+    for name, replicas in (("wanted", 3), ("unused", 3), ("t", 1)):
+        create(kafka, name, replicas)
+    begin_test(monkeypatch)
+    for name in ("wanted", "t"):
+        kafka.produce(name, ["a"])
+    assert line(kafka, "1 x").split()[2:4] == ["CreateTopics", "wanted"]
+    assert "Last errors:" not in report(kafka)
+
+
+@pytest.mark.slow
+@pytest.mark.kafka(registry=True)
+def test_a_schema_that_was_registered_after_its_lookup_is_no_error(kafka):
+    body, headers = json.dumps({"schema": '"int"'}).encode(), {"Content-Type": "application/json"}
+    for path in ("s", "missing", "s/versions"):
+        try:
+            urlopen(Request(f"{kafka.registry_url}/subjects/{path}", body, headers)).close()
+        except HTTPError as error:
+            error.close()
+    assert line(kafka, "POST").startswith("POST /subjects/missing: 404")
+
+
+def test_a_consumer_that_starts_at_latest_has_skipped_the_records_of_this_test(kafka, monkeypatch):
+    kafka.produce("t", ["old"])
+    begin_test(monkeypatch)
+    kafka.produce("t", ["a", ABORTED, "b"])
+    with closing(Consumer(kafka.client_settings() | {"group.id": "g"})) as consumer:
+        consumer.subscribe(["t"])
+        waiting.until(lambda: consumer.poll(0.01) or kafka.requests(api="Fetch"))
+        assert line(kafka, "Group g").endswith(
+            "no committed offsets; it skipped 2 records by starting at the latest offset"
+        )
+
+
+def test_a_consumer_that_looks_up_the_end_and_begins_earlier_has_skipped_nothing(kafka):
+    kafka.produce("t", ["a"])
+    load_coordinator(kafka)
+    topic = OffsetFetchRequestTopic(name="t", partition_indexes=[0])
+    ask(kafka, OffsetFetchRequest(group_id="g", topics=[topic]), 7)
+    latest = ListOffsetsTopic(name="t", partitions=[ListOffsetsPartition(timestamp=-1)])
+    ask(kafka, ListOffsetsRequest(replica_id=-1, topics=[latest]), 6)
+    for offset in (0, 1):
+        fetch(kafka, offset)
+    commit(kafka, "g", 1)
+    assert line(kafka, "Group g") == "Group g: Empty, 0 members, lag 0"
+
+
+def test_a_consumer_that_retries_a_record_is_named(kafka):
+    kafka.produce("t", ["bad"])
+    with closing(Consumer(kafka.client_settings() | {"group.id": "g"})) as consumer:
+        consumer.assign([TopicPartition("t", 0, 0)])
+        for _ in range(2):
+            assert consumer.poll(TIMEOUT_S).value() == b"bad"
+            consumer.seek(TopicPartition("t", 0, 0))
+        assert consumer.poll(TIMEOUT_S).value() == b"bad"
+    assert line(kafka, "fetched by") == "fetched by rdkafka, 3 times from offset 0 of t-0"
+
+
+def test_strict_mode_is_named_only_if_a_topic_was_created_in_this_test(kafka, monkeypatch):
+    look_up(kafka, "new", creates=True)
+    assert "expects new to be missing, set kbroker.strict=true" in line(kafka, "If the test")
+    begin_test(monkeypatch)
+    commit(kafka, "g", 0)
+    assert "strict" not in "".join(report(kafka))
+
+
+@pytest.mark.kafka(check=True, settings={"kbroker.strict": True})
+def test_the_report_does_not_recommend_what_is_on(kafka):
+    kafka.produce("new", ["a"])
+    assert report(kafka)[-1].startswith("  ")
+
+
+@pytest.mark.slow
+def test_pytest_tells_the_report_when_the_test_began(tmp_path):
+    assert "t: 1 record in this test, and 2 from before it" in Session(tmp_path, SHARING).run()
