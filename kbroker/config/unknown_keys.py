@@ -19,7 +19,7 @@ from .keys.quotas import QUOTA_KEYS
 from .likeness import meant, nearest
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Mapping
 
     from .broker import BrokerConfig
 
@@ -99,6 +99,26 @@ def check_names(config: BrokerConfig) -> None:
         else:
             why = "; ".join(filter(None, ("no Kafka has this key", meant(near))))
         raise ConfigError(f"Unknown configuration key {name}: {why}")
+
+
+def without_mistakes(keys: Mapping[str, str]) -> tuple[dict[str, str], list[str]]:
+    """Leave out the keys that `check_names` may refuse, and describe them without their values.
+
+    A mistake in one of kbroker's own keys stays, since it was not written for Apache Kafka.
+    """
+    kept, skipped = {}, []
+    for name, text in keys.items():
+        if is_known(name) or name.startswith("kbroker."):
+            kept[name] = text
+        elif not text or _is_stray(name, text):
+            skipped.append("[hidden]")
+        elif near := nearest(name):
+            skipped.append(f"{name} ({meant(near)})")
+        elif is_of_plugin(name):
+            kept[name] = text
+        else:
+            skipped.append(name)
+    return kept, list(dict.fromkeys(skipped))
 
 
 def _provider_prefixes(config: BrokerConfig) -> tuple[str, ...]:

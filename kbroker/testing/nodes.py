@@ -13,12 +13,14 @@ from typing import TYPE_CHECKING, Protocol
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.local.cluster.layout import (
     HOST,
+    NODE_PORTS,
     FreePorts,
     cluster_keys,
     dialled_host,
     fixed_ports,
     node_keys,
     refusal,
+    with_client_ports,
 )
 from kbroker.local.secure import ADMIN, SECURE_DIR
 
@@ -208,6 +210,10 @@ class KafkaCluster(Operations):
             raise BrokerFailed(cannot_start(error)) from error
         try:
             ports = fixed_ports(port, nodes, f"port={port}") if port else self._free.ports
+            if NODE_PORTS in settings:
+                with starting():
+                    ports = with_client_ports(ports, settings[NODE_PORTS])
+                settings = {key: text for key, text in settings.items() if key != NODE_PORTS}
             self._ports = [
                 each._replace(host=host, id=i) for i, each in zip(ids, ports, strict=True)
             ]

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 # Keys that name files or other sources of values, and keys that name addresses. A test may prepare
 # those just before the start, and use them again just after the stop.
 _SOURCES: Final = re.compile(r"\b(dirs?|file|location|path|urls?|jaas|providers)\b")
-_ADDRESSES: Final = re.compile(r"\b(listeners|quorum\.(voters|bootstrap))\b")
+_ADDRESSES: Final = re.compile(r"\b(listeners|ports|quorum\.(voters|bootstrap))\b")
 
 
 class Plan(NamedTuple):

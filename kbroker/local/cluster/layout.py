@@ -10,7 +10,7 @@ import _socket
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
-from kbroker.common.inputs import PORT_MAX, UserError, address_text
+from kbroker.common.inputs import PORT_MAX, UserError, address_text, whole_number
 from kbroker.common.network.binding import LOOPBACK_IPV4, is_wildcard
 from kbroker.common.network.reserved_port import ReservedPort, reserve_port
 from kbroker.system.sockets import CAN_RESERVE_FOR_NODES, CAN_SHARE_PORTS
@@ -22,6 +22,8 @@ HOST: Final = LOOPBACK_IPV4
 IPV6_LOOPBACK: Final = "kbroker.ipv6.loopback.listeners"
 # The names of copies of the first client listener. Only drills set it, and no broker gets it.
 LISTENER_COPIES: Final = "kbroker.drill.listeners"
+# A port for each node of a test's cluster, or 0 for a free one. No broker gets this key either.
+NODE_PORTS: Final = "kbroker.test.ports"
 ROLES: Final = "broker,controller"
 LISTENER: Final = "CONTROLLER"
 NODES_DEFAULT: Final = 3
@@ -60,6 +62,17 @@ def fixed_ports(first: int, nodes: int, option: str, host: str | None = None) ->
     if last > PORT_MAX:
         raise UserError(f"{option}: the last node would need port {last}.")
     return [Ports(each, each + 1, host) for each in range(first, last, STEP)]
+
+
+def with_client_ports(ports: Sequence[Ports], text: str) -> list[Ports]:
+    """Return `ports` with those of a value of NODE_PORTS. Raises UserError if it is invalid."""
+    given = [whole_number(each.strip(), PORT_MAX) for each in text.split(",")]
+    fixed = [each for each in given if each]
+    if None in given or len(given) != len(ports) or len(set(fixed)) < len(fixed):
+        raise UserError(f"ports {text}: each of the {len(ports)} nodes needs its own port, or 0.")
+    return [
+        each._replace(clients=port or each.clients) for each, port in zip(ports, given, strict=True)
+    ]
 
 
 def dialled_host(host: str | None) -> str:

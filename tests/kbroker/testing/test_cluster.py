@@ -15,8 +15,9 @@ from confluent_kafka import Producer
 
 from kbroker.client.admin import cluster_state
 from kbroker.client.cluster import connect
+from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.local.cluster.layout import FreePorts, cluster_keys, node_keys
+from kbroker.local.cluster.layout import NODE_PORTS, FreePorts, cluster_keys, node_keys
 from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 from kbroker.testing import BrokerFailed, KafkaCluster, broker, cluster, process
 from kbroker.testing.kafka import NodePlace
@@ -274,3 +275,19 @@ def test_ctrl_c_ends_a_node_that_waits_for_its_peers(in_process: bool) -> None:
     finally:
         signal.signal(signal.SIGINT, handler)
         kafka.end()
+
+
+def test_nodes_listen_on_the_ports_that_a_library_lists_and_on_a_free_one_for_0():
+    (port,) = free_ports(1)
+    with cluster(2, settings={NODE_PORTS: f"0,{port}"}) as kafka:
+        assert kafka.nodes[1].port == port
+        assert all(map(answers, kafka.nodes))
+
+
+@pytest.mark.parametrize("ports", ["7000", "7000,7000", "7000,65536", "7000,-1", ""])
+def test_a_list_without_a_port_for_each_node_is_refused(ports):
+    with (
+        pytest.raises(BrokerFailed, match="each of the 2 nodes needs its own port"),
+        cluster(2, settings={NODE_PORTS: ports}),
+    ):
+        pass

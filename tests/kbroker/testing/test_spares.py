@@ -106,6 +106,7 @@ def test_no_broker_is_prestarted_if_a_config_names_a_file_or_an_address():
     keys = ["log.dir", "log.dirs", "listeners", "config.providers", "kbroker.secure.dir"]
     keys += ["listener.name.a.ssl.keystore.location", "sasl.oauthbearer.jwks.endpoint.url"]
     keys += ["kbroker.pid.file", "kbroker.jaas.file", "controller.quorum.voters"]
+    keys += ["kbroker.test.ports"]
     assert [key for key in keys if make_plan(settings={key: "x"}).is_self_contained] == []
     assert not make_plan(3, port=9092).is_self_contained
     assert make_plan(settings={"log.retention.hours": 1}, secure=True).is_self_contained

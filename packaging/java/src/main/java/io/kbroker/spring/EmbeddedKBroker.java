@@ -38,10 +38,10 @@ public @interface EmbeddedKBroker {
     /** The partitions of each topic that does not say, including those that clients create. */
     int partitions() default 2;
 
-    /** A port for each node, 10 apart, or 0 for free ones. */
+    /** A port for each node, or 0 for free ones. */
     int[] ports() default {0};
 
-    /** Lines of server.properties. They override those from {@link #brokerPropertiesLocation}. */
+    /** Lines of server.properties, as for Spring. They override those from {@link #brokerPropertiesLocation}. */
     String[] brokerProperties() default {};
 
     /** A properties file as a Spring resource, such as classpath:broker.properties. */

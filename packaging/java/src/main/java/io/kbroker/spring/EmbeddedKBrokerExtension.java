@@ -13,6 +13,7 @@ import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ExtensionContext.Namespace;
 import org.junit.jupiter.api.extension.ExtensionContext.Store;
 import org.junit.jupiter.api.extension.InvocationInterceptor;
+import org.junit.jupiter.api.extension.LifecycleMethodExecutionExceptionHandler;
 import org.junit.jupiter.api.extension.ParameterContext;
 import org.junit.jupiter.api.extension.ParameterResolver;
 import org.junit.jupiter.api.extension.ReflectiveInvocationContext;
@@ -27,7 +28,7 @@ import org.springframework.util.function.SingletonSupplier;
  * without an application context a broker of its own, which {@code EmbeddedKafkaCondition.getBroker()} returns.
  */
 final class EmbeddedKBrokerExtension implements BeforeAllCallback, BeforeEachCallback, AfterTestExecutionCallback,
-        InvocationInterceptor, ParameterResolver {
+        InvocationInterceptor, LifecycleMethodExecutionExceptionHandler, ParameterResolver {
     private static final Namespace NAMESPACE = Namespace.create(EmbeddedKBrokerExtension.class);
 
     @Override
@@ -65,8 +66,25 @@ final class EmbeddedKBrokerExtension implements BeforeAllCallback, BeforeEachCal
         if (!usesSpring(context)) {
             String name = context.getRequiredTestMethod().getName();
             Instant began = context.getStore(NAMESPACE).get(Instant.class, Instant.class);
-            context.getExecutionException().ifPresent(error -> own(context).kafka().addReportTo(error, name, began));
+            context.getExecutionException().ifPresent(failure -> {
+                BrokerIds.explain(own(context).kafka(), failure);
+                own(context).kafka().addReportTo(failure, name, began);
+            });
         }
+    }
+
+    /** Tests often create their topics in such a method. */
+    @Override
+    public void handleBeforeAllMethodExecutionException(ExtensionContext context, Throwable failure) throws Throwable {
+        if (!usesSpring(context)) {
+            BrokerIds.explain(own(context).kafka(), failure);
+        }
+        throw failure;
+    }
+
+    @Override
+    public void handleBeforeEachMethodExecutionException(ExtensionContext context, Throwable failure) throws Throwable {
+        handleBeforeAllMethodExecutionException(context, failure);
     }
 
     @Override
@@ -107,7 +125,7 @@ final class EmbeddedKBrokerExtension implements BeforeAllCallback, BeforeEachCal
         }
         return context.getStore(NAMESPACE).getOrComputeIfAbsent(context.getUniqueId(), key -> {
             SpringKafkaTest.requireSupportedVersion();
-            var attributes = new Attributes(annotation, new StandardEnvironment()::resolveRequiredPlaceholders);
+            var attributes = new Attributes(annotation, new StandardEnvironment());
             KBroker kafka = attributes.options().start();
             return new Own(kafka, SingletonSupplier.of(() -> EmbeddedKafkaAdapter.of(kafka, attributes)));
         }, Own.class);

@@ -3,6 +3,7 @@ package io.kbroker.spring;
 import io.kbroker.KBroker;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.springframework.beans.factory.support.DefaultSingletonBeanRegistry;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -10,6 +11,7 @@ import org.springframework.core.env.MapPropertySource;
 import org.springframework.core.env.StandardEnvironment;
 import org.springframework.test.context.ContextCustomizer;
 import org.springframework.test.context.MergedContextConfiguration;
+import org.springframework.test.context.event.BeforeTestMethodEvent;
 
 /** Gives a context its broker. It is part of the key of Spring's context cache, so equal annotations share both. */
 record KBrokerContextCustomizer(EmbeddedKBroker annotation) implements ContextCustomizer {
@@ -32,11 +34,22 @@ record KBrokerContextCustomizer(EmbeddedKBroker annotation) implements ContextCu
 
     private KBroker start(ConfigurableApplicationContext context) {
         SpringKafkaTest.requireSupportedVersion();
-        var attributes = new Attributes(annotation, context.getEnvironment()::resolveRequiredPlaceholders);
+        var attributes = new Attributes(annotation, context.getEnvironment());
         KBroker kafka = attributes.options().start();
         var beans = (DefaultSingletonBeanRegistry) context.getBeanFactory();
+        var hasRunATest = new AtomicBoolean();
+        context.addApplicationListener(event -> {
+            if (event instanceof BeforeTestMethodEvent) {
+                hasRunATest.set(true);
+            }
+        });
         // Beans are destroyed in reverse order, so the broker outlives its clients. A failed refresh destroys it too.
-        beans.registerDisposableBean(BEAN_NAME, () -> KBrokerTestExecutionListener.close(kafka));
+        beans.registerDisposableBean(BEAN_NAME, () -> {
+            if (!hasRunATest.get()) { // the context or @BeforeAll has failed, and gets no report
+                BrokerIds.hint(kafka).ifPresent(System.err::println);
+            }
+            KBrokerTestExecutionListener.close(kafka);
+        });
         beans.registerSingleton(BEAN_NAME, kafka);
         if (SpringKafkaTest.IS_PRESENT) {
             beans.registerSingleton("embeddedKafka", EmbeddedKafkaAdapter.of(kafka, attributes));

@@ -39,7 +39,10 @@ final class KBrokerTestExecutionListener extends AbstractTestExecutionListener {
         if (test.getTestException() != null) {
             String name = test.getTestMethod().getName();
             Instant began = (Instant) test.getAttribute(BEGAN);
-            broker(test).ifPresent(kafka -> kafka.addReportTo(test.getTestException(), name, began));
+            broker(test).ifPresent(kafka -> {
+                BrokerIds.explain(kafka, test.getTestException());
+                kafka.addReportTo(test.getTestException(), name, began);
+            });
         }
     }
 
@@ -52,6 +55,9 @@ final class KBrokerTestExecutionListener extends AbstractTestExecutionListener {
     /** A cached context stops its broker when the JVM exits, which is too late to fail a test. */
     @Override
     public void afterTestClass(TestContext test) {
+        if (!test.hasAttribute(BEGAN)) { // perhaps @BeforeAll has failed, which listeners are not told
+            broker(test).flatMap(BrokerIds::hint).ifPresent(System.err::println);
+        }
         throwStopFailure();
         broker(test).ifPresent(KBroker::verify);
     }

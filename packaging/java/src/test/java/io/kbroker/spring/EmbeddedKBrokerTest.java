@@ -13,8 +13,9 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.kbroker.Fault;
 import io.kbroker.KBroker;
 import io.kbroker.Runs;
-import io.kbroker.StartOptions;
+import java.io.ByteArrayOutputStream;
 import java.io.IOException;
+import java.io.PrintStream;
 import java.net.HttpURLConnection;
 import java.net.URI;
 import java.net.URL;
@@ -24,6 +25,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.UnaryOperator;
+import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.KafkaException;
 import org.junit.jupiter.api.AfterAll;
@@ -33,11 +35,12 @@ import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.RepeatedTest;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestInstance;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.DisposableBean;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
-import org.springframework.core.annotation.AnnotationUtils;
 import org.springframework.core.env.Environment;
 import org.springframework.kafka.test.EmbeddedKafkaBroker;
 import org.springframework.kafka.test.condition.EmbeddedKafkaCondition;
@@ -334,27 +337,80 @@ class EmbeddedKBrokerTest {
         assertEquals(List.of(false), SEEN.stream().map(Runs::isRunning).toList());
     }
 
-    private static StartOptions options(Map<String, Object> attributes) {
-        var annotation = AnnotationUtils.synthesizeAnnotation(attributes, EmbeddedKBroker.class, null);
-        return new Attributes(annotation, UnaryOperator.identity()).options();
+    private static void assignToBrokerZero(EmbeddedKafkaBroker embedded) {
+        embedded.addTopics(new NewTopic("orders", Map.of(0, List.of(0))));
     }
 
-    @Test
-    void countAndPortsBecomeStartOptions() {
-        var expected = KBroker.builder().topics().setting("num.partitions", 2).port(7000);
-        assertEquals(expected, options(Map.of("ports", new int[] {7000})));
-        assertEquals(expected, options(Map.of("brokerProperties", new String[] {"port=7000"})));
-        assertEquals(expected.nodes(2), options(Map.of("count", 2, "ports", new int[] {7000, 7010})));
-        assertThrows(IllegalArgumentException.class, () -> options(Map.of("count", 2, "ports", new int[] {1, 2})));
-        assertThrows(IllegalArgumentException.class, () -> options(Map.of("count", 2, "ports", new int[] {0, 10})));
-    }
-
-    @Test
-    void theCommonPairOfListenersAndPortWorks() throws Exception {
-        int port = Runs.freePort();
-        String[] lines = {"listeners=PLAINTEXT://localhost:" + port, "port=" + port};
-        try (KBroker kafka = options(Map.of("brokerProperties", lines)).start()) {
-            assertTrue(kafka.bootstrap().endsWith(":" + port));
+    @EmbeddedKBroker(adminTimeout = ADMIN_TIMEOUT)
+    static class AssigningBeforeAll {
+        @BeforeAll
+        static void before(EmbeddedKafkaBroker embedded) {
+            assignToBrokerZero(embedded);
         }
+
+        @Test
+        void test() {}
+    }
+
+    @SpringJUnitConfig(Empty.class)
+    @DirtiesContext
+    static class AssigningBeforeAllInAContext extends AssigningBeforeAll {}
+
+    /** Like Spring's KafkaAdmin, it goes on after the error. */
+    @EmbeddedKBroker(adminTimeout = ADMIN_TIMEOUT)
+    static class Assigning {
+        @Test
+        void test(EmbeddedKafkaBroker embedded) {
+            assertNull(embedded.addTopicsWithResults(new NewTopic("orders", Map.of(0, List.of(0)))).get("orders"));
+        }
+    }
+
+    @SpringJUnitConfig(Empty.class)
+    @DirtiesContext
+    static class AssigningInAContext extends Assigning {}
+
+    @EmbeddedKBroker(adminTimeout = ADMIN_TIMEOUT, nodeIds = {0})
+    static class AssigningAsHinted extends Assigning {}
+
+    @EmbeddedKBroker(adminTimeout = ADMIN_TIMEOUT)
+    static class AssigningToAnother {
+        @Test
+        void test(EmbeddedKafkaBroker embedded) {
+            embedded.addTopics(new NewTopic("orders", Map.of(0, List.of(7))));
+        }
+    }
+
+    static class AssigningBean {
+        @Bean
+        Object topic(EmbeddedKafkaBroker embedded) {
+            assignToBrokerZero(embedded);
+            return "orders";
+        }
+    }
+
+    @SpringJUnitConfig(AssigningBean.class)
+    static class AssigningAtTheStart extends Assigning {}
+
+    @Test
+    void aTestThatAssignsReplicasToBrokerZeroIsToldHowTheIdsDiffer() {
+        for (Class<?> type : List.of(AssigningBeforeAll.class, Assigning.class, AssigningInAContext.class)) {
+            assertSays("nodeIds = {0}", Runs.failure(type).getSuppressed()[0]);
+        }
+        Runs.pass(AssigningAsHinted.class);
+        assertEquals(1, Runs.failure(AssigningToAnother.class).getSuppressed().length, "only the report");
+    }
+
+    @ParameterizedTest
+    @ValueSource(classes = {AssigningAtTheStart.class, AssigningBeforeAllInAContext.class})
+    void theIdsAreExplainedOnStandardErrorIfSpringRunsNoTest(Class<?> type) {
+        var errors = new ByteArrayOutputStream();
+        PrintStream original = System.err;
+        System.setErr(new PrintStream(errors, true, UTF_8));
+        try {
+            Runs.failure(type);
+        } finally {
+            System.setErr(original);
+        }
+        assertTrue(errors.toString(UTF_8).contains("nodeIds = {0}"), errors::toString);
     }
 }
