@@ -19,11 +19,16 @@ if TYPE_CHECKING:
 LEFT_BY_TOOLS = {"__pycache__", "node_modules", "target", "build", "dist", "package-lock.json"}
 
 
+def block(page: str, label: str, language: str) -> str:
+    """Return the block of code that follows `<!-- LABEL -->` in a page."""
+    text = (ROOT / "docs" / page).read_text()
+    (code,) = re.findall(rf"^<!-- {label} -->\n+```{language}\n(.*?)^```$", text, re.S | re.M)
+    return code
+
+
 def commands(page: str, name: str) -> str:
     """Return the block of shell commands that follows `<!-- command: NAME -->` in a page."""
-    text = (ROOT / "docs" / page).read_text()
-    (block,) = re.findall(rf"^<!-- command: {name} -->\n+```sh\n(.*?)^```$", text, re.S | re.M)
-    return block
+    return block(page, f"command: {name}", "sh")
 
 
 def one_drill(page: str, name: str = "drill") -> tuple[str, ...]:

@@ -1,0 +1,4 @@
+billing:
+  topics:
+    - orders
+  retries: 3
