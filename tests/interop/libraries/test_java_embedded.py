@@ -63,6 +63,7 @@ class %(name)s extends Probe {
 """
 SPRING_IMPORTS = """package example;
 import io.kbroker.KBroker;
+import java.time.Instant;
 import java.util.concurrent.*;
 import org.junit.jupiter.api.*;
 import org.junit.jupiter.api.extension.*;
