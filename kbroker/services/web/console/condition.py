@@ -9,11 +9,11 @@ from kbroker.harness.control.errors import InvalidArgument, unknown
 
 from .operand import Number, Operand, json_text, parse_json
 from .rows import PREVIEW
-from .search import Search
+from .search import Search, bytes_pattern
 from .selector import Part, Uncompared
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
     from .selector import Selected
 
@@ -23,8 +23,9 @@ _HEADER: Final = "header:"  # with a dot, it would hide the value's field named 
 _INDEX: Final = re.compile(r"\[([0-9]{1,9})\]")
 _PART: Final = re.compile(rf"(key|value)(?=$|[.\[])|{_HEADER}")
 _SPACES: Final = re.compile(r"[ \t\n\r\f]+")
-# A number, hex, or text with escapes may match bytes that do not contain it.
-_NOT_AS_STORED: Final = re.compile(r"^[-0-9a-f ()…]*$|\\", re.IGNORECASE)
+# It may be a part of "1234 (00 00 04 d2)", as which a binary number is shown.
+_IN_BINARY_NUMBER: Final = re.compile(r"(?!.*[0-9a-f]{20})-?[0-9a-f\s()…]*", re.IGNORECASE)
+_INTEGER: Final = re.compile(r"-?[0-9]{1,19}")
 
 
 class Condition:
@@ -50,14 +51,26 @@ class Condition:
         self._wants_text = operator == "contains" or (
             operator not in _SIGNS and self._operand.is_text
         )
-        # A batch is skipped only if it can have no record that must be counted as not compared.
-        is_always_compared = field in ("key", "value") and self._wants_text
-        is_stored = not (self._search.is_in("null") or _NOT_AS_STORED.search(self._operand.text))
-        self._needs_operand = is_always_compared and is_stored and operator != "does not equal"
+        self._shortcuts = self._choose_shortcuts()
 
     def may_hold_in(self, payload: bytes) -> bool:
-        """Return False only if `check` is False for each record without a schema in these bytes."""
-        return not self._needs_operand or self._search.may_be_in(payload)
+        """Return False only if `check` is True for no record without a schema in these bytes."""
+        return not self._shortcuts or any(each(payload) for each in self._shortcuts)
+
+    def _choose_shortcuts(self) -> list[Callable[[bytes], object]]:
+        """Return the searches of which one finds each match, or [] if there are no such."""
+        operand, may_be_in = self._operand, self._search.may_be_in
+        # A tombstone has no bytes, and an escape may stand for any of several.
+        if self._search.is_in("null") or "\\" in operand.text:
+            return []
+        if self._operator == "contains":
+            is_shown_only = not self._path and _IN_BINARY_NUMBER.fullmatch(operand.text)
+            return [] if is_shown_only else [may_be_in]
+        if self._operator == "equals" and operand.is_text:
+            return [may_be_in]
+        if self._operator == "equals" and _INTEGER.fullmatch(operand.entered):
+            return [may_be_in, bytes_pattern(operand.integer_spellings()).search]
+        return []
 
     def check(self, found: Selected, *, shows_hex: bool) -> bool | Uncompared:
         """Return whether the condition holds, or why that cannot be told."""

@@ -105,6 +105,13 @@ class Operand:
             return None
         return 1 if value > self.text else -1
 
+    def integer_spellings(self) -> str:
+        """Build a regular expression that finds all JSON which equals this whole number."""
+        assert self.number is not None
+        digits = r"\.?".join(self.entered.strip("-0"))  # an exponent moves the point
+        year = "19[67][0-9]" if abs(self.number) < _MILLISECONDS_MIN else "[0-9]{4}"
+        return rf"{digits}|{year}-[0-9][0-9]-[0-9][0-9]|\\u00(?i:2[de]|3[0-9])"
+
     def is_number_in_avro(self, text: str) -> bool:
         """Return True if decoded Avro shows this number as a time, or with a float's error."""
         return self.number is not None and any(

@@ -68,6 +68,7 @@ async def read(
         "deleted": sum(each.start for each in logs.values()),
         "held_back": held_back,
         "uncompared": selector.count_uncompared(left),
+        "has_skipped": selector.has_skipped,
         **_progress(ranges, left),
     }
 
@@ -111,6 +112,7 @@ async def export(
         "lines": lines,
         "held_back": held_back,
         "uncompared": selector.count_uncompared(left),
+        "has_skipped": selector.has_skipped,
         **_progress(ranges, left),
     }
 
@@ -145,6 +147,7 @@ async def tail(
         "skipped": sum(r.end - r.start for r in left),
         "held_back": await count_held_back(context.cluster, topic, unstable),
         "uncompared": selector.count_uncompared(left),
+        "has_skipped": selector.has_skipped,
     }
 
 

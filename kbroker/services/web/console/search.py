@@ -48,12 +48,8 @@ class Search:
         # A binary number is found only by all its digits, which tell `may_be_in` its bytes.
         self.numbers = {int(found[1]) for found in map(_NUMBER.fullmatch, pieces) if found}
         longest = sorted(pieces, key=len, reverse=True)[:PIECES_MAX]
-        options = re2.Options()
-        options.encoding = re2.Options.Encoding.LATIN1
-        options.log_errors = False
         self._patterns = [
-            re2.compile(_pattern(each[:PIECE_CHARACTERS_MAX].strip(" ")).encode(), options)
-            for each in longest
+            bytes_pattern(_pattern(each[:PIECE_CHARACTERS_MAX].strip(" "))) for each in longest
         ]
 
     def is_in(self, text: str) -> bool:
@@ -81,6 +77,15 @@ class Search:
     def _is_plainly_in(self, text: str) -> bool:
         folded = text.casefold()
         return self._word in folded and self._wanted in _respaced(folded)  # the quick test first
+
+
+def bytes_pattern(pattern: str) -> re.Pattern[bytes]:
+    """Compile a regular expression that searches any bytes in linear time."""
+    options = re2.Options()
+    options.encoding = re2.Options.Encoding.LATIN1
+    options.log_errors = False
+    compiled: re.Pattern[bytes] = re2.compile(pattern.encode(), options)
+    return compiled
 
 
 def _respaced(text: str) -> str:

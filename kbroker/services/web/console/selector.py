@@ -26,6 +26,9 @@ T = TypeVar("T")
 # Larger ones are searched in a thread, since the console may share its event loop with a broker.
 _RECORD_BYTES_INLINE_MAX: Final = 16 << 10  # escapes take up to a second for each MiB
 _BATCH_BYTES_INLINE_MAX: Final = 2 << 20
+# So many records are compared before a condition skips a batch, so that the user learns of a
+# misspelled field, or of values that cannot be compared at all.
+SAMPLE_RECORDS: Final = 8
 _BINARY: Final = re.compile(r"[\0-\x08\x0e-\x1f\ufffd]")
 
 
@@ -103,6 +106,8 @@ class Selector:
     conditions: Sequence[Condition] = ()
     shows_hex: bool = False  # for text too
     has_undecoded: bool = False  # among the records so far, whether or not they matched
+    has_skipped: bool = False  # a batch for a condition, so `count_uncompared` may be too low
+    _checked: int = 0
     _uncompared: dict[tuple[int, int], str] = field(default_factory=dict)  # by partition, offset
 
     async def candidates(self, batch: FetchedBatch) -> list[ConsumedRecord]:
@@ -125,6 +130,7 @@ class Selector:
         if self.search is None and not self.conditions:
             return found
         result = await found.compute(self._check)
+        self._checked += 1
         if isinstance(result, Uncompared):
             self._uncompared[record.partition, record.offset] = result.reason
         return found if result is True else None
@@ -149,7 +155,11 @@ class Selector:
     def _may_match(self, payload: bytes) -> bool:
         if self.search is not None and not self.search.may_be_in(payload):
             return False
-        return all(each.may_hold_in(payload) for each in self.conditions)
+        is_sample = self._checked < SAMPLE_RECORDS
+        if is_sample or all(each.may_hold_in(payload) for each in self.conditions):
+            return True
+        self.has_skipped = True
+        return False
 
     def _check(self, found: Selected) -> bool | Uncompared:
         """Check the filter. A record that fails one part of it needs no other comparison."""

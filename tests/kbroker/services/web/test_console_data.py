@@ -164,7 +164,10 @@ def test_each_record_that_is_not_compared_is_counted_once_over_all_pages(call, k
         while rest != []:
             page = call(name, topic=start, start=start, where=["n", "equals", "1"], rest=rest)
             rest, count = page["rest"], count + sum(page["uncompared"].values())
+            assert not page["has_skipped"]
         assert count == 200
+    page = call("records", topic=start, start=start, where=["m", "equals", "tea"])
+    assert (list(page["uncompared"]), page["has_skipped"]) == (["there is no field m"], True)
 
 
 def test_a_record_produced_again_with_its_key_stays_in_its_partition(call, kafka):

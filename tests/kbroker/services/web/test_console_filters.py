@@ -6,6 +6,7 @@ import sys
 import tracemalloc
 from base64 import b64decode
 from contextlib import suppress
+from dataclasses import replace
 
 import pytest
 from hypothesis import assume, given
@@ -16,7 +17,7 @@ from kbroker.client.records.reading import ConsumedRecord, FetchedBatch
 from kbroker.services.web.console.condition import OPERATORS, Condition
 from kbroker.services.web.console.rows import PREVIEW, table_row
 from kbroker.services.web.console.search import Search
-from kbroker.services.web.console.selector import Part, Selector
+from kbroker.services.web.console.selector import SAMPLE_RECORDS, Part, Selector
 from kbroker.storage.record.batch import BatchHeader, TimestampType
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
@@ -45,11 +46,16 @@ def batch_of(*records):
     return FetchedBatch(("t", 0), 0, BatchHeader(content), content)
 
 
+def after_sample(selector):
+    """Return a copy that has compared enough records to skip batches."""
+    return replace(selector, _checked=SAMPLE_RECORDS)
+
+
 async def matches(selector, record):
     """Check a record by itself, and assert that the shortcut for its batch does not lose it."""
     batch = batch_of(record)
     is_match = await selector.select(*batch.split(batch.payload())) is not None
-    assert not (is_match or selector.count_uncompared([])) or await selector.candidates(batch)
+    assert not is_match or await after_sample(selector).candidates(batch)
     return is_match
 
 
@@ -161,6 +167,41 @@ async def test_a_batch_that_cannot_match_is_not_split(monkeypatch, text):
         assert await Selector(decoder, Search(text)).candidates(batch) == []
 
 
+@pytest.mark.parametrize(
+    "condition",
+    [
+        ("name", "equals", "Zoé"),
+        ("customer.name", "contains", "tea"),
+        ("id", "equals", "4711"),
+        ("key", "equals", "123e4567-e89b-12d3-a456-426614174000"),
+        ("key", "contains", "123e4567-e89b"),
+        ("header:trace", "equals", "0af7651916cd43dd8448eb211c80319c"),
+    ],
+)
+async def test_a_batch_without_a_conditions_operand_is_skipped_after_a_sample(condition):
+    batch = batch_of((b"2", b'{"id":1,"name":"Zoe","at":"2024-05-31T12:00:00Z"}', [("h", b"v")]))
+    selector = Selector(None, conditions=[Condition(*condition)])
+    for _ in range(SAMPLE_RECORDS):
+        assert not selector.has_skipped
+        await selector.select(*await selector.candidates(batch))
+    assert (await selector.candidates(batch), selector.has_skipped) == ([], True)
+
+
+@pytest.mark.parametrize(
+    ("stored_value", "operand"),
+    [
+        *((each, "1200") for each in ("1.2e3", "12E2", "1200.00", r'"\u0031200"', "0.012e5")),
+        ("-0.0", "0"),
+        ('"1969-12-31T23:00:01.2-01:00"', "1200"),
+        ('"2024-05-31 12:00"', "1717156800000"),
+    ],
+)
+async def test_no_shortcut_loses_another_spelling_of_a_number(stored_value, operand):
+    assert (
+        await check((None, f'{{"n": {stored_value}}}'.encode()), ("n", "equals", operand)) is True
+    )
+
+
 @pytest.mark.parametrize("record", [(ID + b"aet", None), (None, ID + b"aet")])
 async def test_a_record_with_a_schema_is_searched_among_others_without_one(record):
     batch = batch_of((b"", b""), (bytes(8), bytes(8)), record, (b"k", b"v"), (None, None))
@@ -267,6 +308,7 @@ async def test_a_binary_number_is_found_by_its_digits(number, size):
     for text in (str(number), f"{number} ({content.hex(' ')})"):
         assert await matches(Selector(None, Search(text)), (content, None))
         assert await matches(Selector(None, Search(f"n={text}")), (None, None, [("n", content)]))
+    assert await check((content, None), ("key", "contains", str(number)[1:] or "0")) is True
     conditions = ("key", "equals", str(number)), ("header:n", "is less than", str(number + 1))
     assert await check((content, None, [("n", b"x"), ("n", content)]), *conditions) is True
 

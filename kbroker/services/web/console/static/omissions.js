@@ -9,6 +9,7 @@ export class Omissions {
   element = h("div");
   heldBack = { records: 0 };
   uncompared = new Map(); // the number of records for each reason
+  hasSkipped = false; // batches without the operand, whose records are not counted
 
   /** The sentence for an empty result. */
   get noMatch() {
@@ -22,7 +23,9 @@ export class Omissions {
     for (const [reason, records] of Object.entries(page.uncompared)) {
       this.uncompared.set(reason, (this.uncompared.get(reason) ?? 0) + records);
     }
-    const texts = [...this.uncompared].map(([reason, records]) => `${count(records, "record")} could not be compared: ${reason}.`);
+    this.hasSkipped ||= page.has_skipped;
+    const start = this.hasSkipped ? "At least " : "";
+    const texts = [...this.uncompared].map(([reason, records]) => `${start}${count(records, "record")} could not be compared: ${reason}.`);
     const { records, is_exact } = this.heldBack;
     if (records > 0) {
       texts.unshift([
