@@ -6,7 +6,9 @@ import argparse
 import logging
 import os
 import secrets
+import signal
 import sys
+from contextlib import AsyncExitStack, contextmanager
 from typing import TYPE_CHECKING
 
 import trio
@@ -20,13 +22,13 @@ from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.hosting import open_hub
 from kbroker.harness.control.kept.archive import extract_archive
 from kbroker.harness.control.kept.opening import opened
-from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import HOST
 from kbroker.local.preparation import broker_process
 from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.local.temporary import make_temporary_directory
 from kbroker.services.registry import require_registry
 from kbroker.services.web import require_extra
+from kbroker.system.files import remove_tree
 from kbroker.system.processes import STOP_SIGNALS, hang_up_signals
 from kbroker.system.tuning import end_start
 
@@ -36,6 +38,8 @@ from .shared.options.local import add_log_level, chosen_level, start_logging
 from .shared.streams.standard_streams import OutputError
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
     from kbroker.harness.control.kept.archive import Manifest
 
 _EPILOG = """\
@@ -63,8 +67,10 @@ def run(arguments: argparse.Namespace) -> int:
         manifest = extract_archive(arguments.file, directory.path)
         title = f"{manifest.test or 'A test'} failed at {manifest.time:%Y-%m-%d %H:%M:%S} UTC."
         print(printable_lines(f"{title}\n{manifest.report}".rstrip()), file=sys.stderr, flush=True)
+        if manifest.has_registry:
+            require_registry("The data of a test with a schema registry")
         with broker_process():
-            trio.run(_serve, _services(arguments, manifest), manifest, directory.path)
+            trio.run(_serve, arguments, manifest, directory.path)
     except (OutputError, BrokenPipeError):
         raise
     except Exception as error:  # edited data can break any invariant of a broker
@@ -96,8 +102,6 @@ def _refusal(file: str, error: Exception) -> str:
 
 
 def _services(arguments: argparse.Namespace, manifest: Manifest) -> Hosted:
-    if manifest.has_registry:
-        require_registry("The data of a test with a schema registry")
     options = argparse.Namespace(
         **vars(with_host_variables(arguments, os.environ)),
         **dict.fromkeys(("control", "metrics", "seed")),
@@ -109,19 +113,40 @@ def _services(arguments: argparse.Namespace, manifest: Manifest) -> Hosted:
     return Hosted(options, {}, registry_login=login, opened=manifest)
 
 
-async def _serve(services: Hosted, manifest: Manifest, directory: str) -> None:
-    async def serve() -> None:
-        async with (
-            open_hub(None, has_tap=False) as hub,
-            opened(hub, manifest, directory),
-            services.serving(hub, {}),
-        ):
+async def _serve(arguments: argparse.Namespace, manifest: Manifest, directory: str) -> None:
+    stopping = (*STOP_SIGNALS, *hang_up_signals())
+    async with AsyncExitStack() as stack:
+        with _exiting_at_once(stopping, directory):
+            hub = await stack.enter_async_context(open_hub(None, has_tap=False))
+            losses = await stack.enter_async_context(opened(hub, manifest, directory))
+            for each in losses:
+                print(each, file=sys.stderr, flush=True)
+            story = manifest.story._replace(warnings=[*losses, *manifest.story.warnings])
+            services = _services(arguments, manifest._replace(story=story))
+            await stack.enter_async_context(services.serving(hub, {}))
+        with receiving_stop_signals(*stopping) as signals:
             end_start()
             print(f"ready: {services.console_url}", flush=True)
-            await trio.sleep_forever()
-
-    with receiving_stop_signals(*STOP_SIGNALS, *hang_up_signals()) as signals:
-        async with plain_nursery() as nursery:
-            nursery.start_soon(serve)
             await anext(signals)
-            nursery.cancel_scope.cancel()
+
+
+@contextmanager
+def _exiting_at_once(numbers: Sequence[signal.Signals], directory: str) -> Iterator[None]:
+    """Have these signals end the process during the block, whatever the brokers are doing.
+
+    A file's content can keep the event loop or a thread busy for minutes, and neither can be
+    cancelled. The brokers have only a copy, so they need no orderly stop.
+    """
+
+    def end(*_: object) -> None:
+        for each in numbers:
+            signal.signal(each, signal.SIG_IGN)
+        remove_tree(directory)
+        os._exit(0)
+
+    former = [signal.signal(each, end) for each in numbers]
+    try:
+        yield
+    finally:
+        for number, handler in zip(numbers, former, strict=True):
+            signal.signal(number, handler)

@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import socket
 import subprocess
 import sys
@@ -16,6 +17,7 @@ from kbroker.broker.metadata_log.batches import decoded
 from kbroker.broker.node.errors import StartupError
 from kbroker.cli import open as command
 from kbroker.common.inputs import UserError
+from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.controller.records import encode_record
 from kbroker.harness.control.failure_report import report_lines
 from kbroker.harness.control.hosting import open_hub
@@ -30,11 +32,13 @@ from kbroker.wire.records.config_record import ConfigRecord
 from kbroker.wire.records.partition_record import PartitionRecord
 from kbroker.wire.records.register_broker_record import BrokerEndpoint, RegisterBrokerRecord
 from kbroker.wire.records.topic_record import TopicRecord
+from tests.kit.signals import needs_posix
 
 from .failed_tests import counts
 
 ORIGINAL = Path(__file__).parents[2] / "upgrades" / "d3a08ec.kbroker"
 METADATA_LOG = f"1/0/__cluster_metadata-0/{0:020}.log"
+ORDERS_LOG = f"1/0/orders-0/{0:020}.log"
 ID = bytes(range(16))
 
 
@@ -50,7 +54,8 @@ def edited(directory, records=(), entries=(), compression=zipfile.ZIP_DEFLATED, 
             new, base_offset=last.end_offset, leader_epoch=last.epoch
         )
     with zipfile.ZipFile(path := directory / "edited.kbroker", "w", compression) as copy:
-        for name, content in (files | dict.fromkeys(entries, b"")).items():
+        more = entries if isinstance(entries, dict) else dict.fromkeys(entries, b"")
+        for name, content in (files | more).items():
             copy.writestr(name, content)
     return path
 
@@ -94,6 +99,76 @@ def test_the_unchanged_file_shows_what_its_test_reported(tmp_path):
         "  orders: 4 records, 1 aborted",
         "Group billing: Empty, 0 members, lag 1, and 1 record without a commit",
     ]
+
+
+def losses_of(file, directory):
+    manifest = archive.extract_archive(str(file), copy := str(directory / "copy"))
+
+    async def run():
+        async with open_hub(None, has_tap=False) as hub, opened(hub, manifest, copy) as losses:
+            return losses
+
+    return trio.run(run)
+
+
+@pytest.mark.parametrize(
+    ("damage", "offset"),
+    [
+        (lambda log: log + bytes(100), None),
+        (lambda log: log[:-1], 0),
+        (lambda log: log[:-1] + b"?", 0),
+        (lambda log: log + b"?" * 100, 1),
+    ],
+)
+def test_a_log_that_loses_records_when_it_opens_is_named(tmp_path, damage, offset):
+    with zipfile.ZipFile(ORIGINAL) as original:
+        file = edited(tmp_path, entries={ORDERS_LOG: damage(original.read(ORDERS_LOG))})
+    expected = (
+        f"The log of orders-0 is damaged or incomplete in this file. Its records from offset "
+        f"{offset} on are lost, and the console does not show them."
+    )
+    assert losses_of(file, tmp_path) == ([] if offset is None else [expected])
+
+
+def test_a_new_file_notes_the_end_offsets_so_that_an_emptied_log_is_named(tmp_path):
+    manifest = archive.extract_archive(str(ORIGINAL), str(tmp_path / "first"))
+    with zipfile.ZipFile(ORIGINAL) as original:
+        names = (each for each in original.namelist() if each[-1] != "/")
+        files = {name: original.read(name) for name in names if name != archive.MANIFEST}
+    with zipfile.ZipFile(archive.write_archive(str(tmp_path), manifest, files)) as new:
+        ends = json.loads(new.read(archive.MANIFEST))["ends"]
+    (line,) = losses_of(edited(tmp_path, entries=[ORDERS_LOG], ends=ends), tmp_path)
+    assert line.startswith("The log of orders-0 is damaged")
+
+
+HELD_START = """
+import sys
+from kbroker.cli import main
+from kbroker.harness.control.kept import opening
+
+def hold(*_):
+    print("held", flush=True)
+    while True:
+        pass
+
+opening._settings = hold
+sys.exit(main())
+"""
+
+
+@pytest.mark.slow
+@needs_posix("SIGINT")
+def test_ctrl_c_ends_a_start_that_holds_the_event_loop(tmp_path):
+    words = [sys.executable, "-c", HELD_START, "open", ORIGINAL]
+    variables = os.environ | {"TMPDIR": str(tmp_path)}
+    with subprocess.Popen(words, stdout=subprocess.PIPE, env=variables) as process:
+        try:
+            assert process.stdout.readline() == b"held\n"
+            process.send_signal(signal.SIGINT)
+            assert process.wait(TIMEOUT_S) == 0
+        finally:
+            process.kill()
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_only_the_console_can_read_the_schemas(tmp_path):
@@ -171,6 +246,8 @@ def test_stored_configs_and_endpoints_choose_no_path_address_or_file_size(tmp_pa
         ({"entries": ["1/.. /a"]}, "not a plain file name"),
         ({"entries": [".lock"]}, "not part of a node's data"),
         ({"entries": ["1/0/a-0/b/c"]}, "not part of a node's data"),
+        ({"entries": {"1/0/meta.properties": bytes(1 << 17)}}, "more than 65,536 bytes"),
+        ({"entries": {"1/0/orders-0/partition.metadata": bytes(1 << 17)}}, "more than 65,536"),
         ({"compression": zipfile.ZIP_BZIP2}, "other than deflate"),
         ({"nodes": [[1, {}, [], 0]]}, "no log directory"),
         ({"nodes": [[1, {}, list(range(101)), 0]]}, "more than 100"),
@@ -184,8 +261,11 @@ def test_a_wrong_archive_is_refused_before_anything_is_extracted(tmp_path, chang
     assert list(tmp_path.iterdir()) == [file]
 
 
-@pytest.mark.parametrize("limit", ["BYTES_MAX", "ENTRIES_MAX", "MANIFEST_BYTES_MAX"])
+@pytest.mark.parametrize(
+    "limit",
+    ["BYTES_MAX", "ENTRIES_MAX", "MANIFEST_BYTES_MAX", "LIST_FILE_BYTES_MAX", "PARSED_BYTES_MAX"],
+)
 def test_an_archive_beyond_a_limit_is_refused(tmp_path, monkeypatch, limit):
     monkeypatch.setattr(archive, limit, 10)
-    with pytest.raises(UserError, match=r"too large|more than 10 entries"):
+    with pytest.raises(UserError, match=r"too large|more than 10 (entries|bytes)"):
         archive.extract_archive(str(ORIGINAL), str(tmp_path))

@@ -20,9 +20,17 @@ from kbroker.common.text import cut, printable, printable_lines
 from kbroker.harness.control.agent.kept_keys import kept_keys
 from kbroker.local.kept_files import KEPT_MAX, SUFFIX, pending_path, signature
 from kbroker.local.private_files import write_private
-from kbroker.storage.file_names import checked_name
+from kbroker.storage.checkpoint.checkpoint_files import (
+    CLEAN_SHUTDOWN,
+    META_PROPERTIES,
+    PARTITION_METADATA,
+)
+from kbroker.storage.file_names import GAPS, TXN_WITNESS, checked_name
+from kbroker.storage.loader.clean_shutdown_sizes import SIZES_FILE
+from kbroker.storage.log_dir.case_collisions import MERGED_FILE
 from kbroker.system.files import native_path
 
+from .log_ends import ends_of_files
 from .story import NO_STORY, TEXT_MAX, Story, checked_story
 
 if TYPE_CHECKING:
@@ -35,6 +43,15 @@ BYTES_MAX: Final = 1 << 30  # of all nodes together, before compression
 NAME_CHARACTERS_MAX: Final = 60
 ENTRIES_MAX: Final = 500_000
 MANIFEST_BYTES_MAX: Final = 16 << 20
+# A broker reads and parses these files as a whole.
+SMALL_FILE_BYTES_MAX: Final = 64 << 10
+LIST_FILE_BYTES_MAX: Final = 16 << 20  # one with a line for each partition or leader epoch
+PARSED_BYTES_MAX: Final = 64 << 20  # of both kinds together
+_SMALL_FILES: Final = (
+    *(META_PROPERTIES, PARTITION_METADATA, CLEAN_SHUTDOWN),
+    *("quorum-state", TXN_WITNESS, MERGED_FILE),
+)
+_LIST_FILES: Final = ("-checkpoint", "bootstrap.checkpoint", SIZES_FILE, GAPS)
 SHOWN_REPORT_CHARACTERS_MAX: Final = 100_000
 NODES_MAX: Final = 100
 LOG_DIRS_MAX: Final = 100  # of one node
@@ -61,6 +78,7 @@ class Manifest(NamedTuple):
     has_registry: bool
     nodes: list[KeptNode]
     story: Story = NO_STORY
+    ends: tuple[tuple[str, int], ...] = ()  # each partition's end offset; none up to release 0.23.0
 
     @property
     def time(self) -> datetime:
@@ -82,6 +100,9 @@ def write_archive(directory: str, manifest: Manifest, files: Files) -> str:
     test = re.sub(r"[^A-Za-z0-9_]+", "-", manifest.test)[-NAME_CHARACTERS_MAX:].strip("-")
     parts = (f"{manifest.time:%Y%m%d-%H%M%S}", test, os.urandom(3).hex())
     name = "-".join(filter(None, parts)) + SUFFIX
+    manifest = manifest._replace(
+        ends=tuple(each for each in ends_of_files(files).items() if each[1])
+    )
     content = io.BytesIO()
     with ZipFile(content, "w", ZIP_DEFLATED, compresslevel=1) as archive:
         archive.comment = signature(name)
@@ -126,6 +147,16 @@ def _check_sizes(archive: ZipFile) -> None:
     # zipfile expands bzip2 and LZMA in memory without a limit, whatever size an entry declares.
     if any(each.compress_type not in (ZIP_STORED, ZIP_DEFLATED) for each in entries):
         raise ValueError("it uses a compression other than deflate")
+    parsed_bytes = 0
+    for each in entries:
+        name = each.filename.lower()  # some file systems ignore the case
+        if name.endswith(_SMALL_FILES + _LIST_FILES):
+            limit = SMALL_FILE_BYTES_MAX if name.endswith(_SMALL_FILES) else LIST_FILE_BYTES_MAX
+            if each.file_size > limit:
+                raise ValueError(f"its {each.filename!r:.300} has more than {limit:,} bytes")
+            parsed_bytes += each.file_size
+    if parsed_bytes > PARSED_BYTES_MAX:
+        raise ValueError("its checkpoints and other small files are too large together")
 
 
 def _check_names(archive: ZipFile, manifest: Manifest) -> None:
@@ -168,4 +199,5 @@ def _read_manifest(archive: ZipFile) -> Manifest:
         raise ValueError("its time is out of range")
     test, report = str(fields["test"]), str(fields["report"])
     story = checked_story(fields.get("story", NO_STORY))
-    return Manifest(test, time_ms, report, bool(fields["has_registry"]), nodes, story)
+    ends = tuple((str(name), int(end)) for name, end in fields.get("ends", ()))
+    return Manifest(test, time_ms, report, bool(fields["has_registry"]), nodes, story, ends)

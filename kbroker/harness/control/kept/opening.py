@@ -16,6 +16,7 @@ from kbroker.broker.node.settings import BrokerSettings
 from kbroker.client.errors import ClientError
 from kbroker.config import BrokerConfig
 from kbroker.harness.control.agent.agent import Agent
+from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.hub_calls import NodeServer
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations.waits import for_isr
@@ -23,6 +24,7 @@ from kbroker.harness.control.polling import SETTLE_S
 from kbroker.local.cluster.layout import fixed_ports, node_keys
 
 from .disk import UnreservedDisk
+from .log_ends import ends_on_disk, losses
 from .network import PrivateNetwork
 
 if TYPE_CHECKING:
@@ -46,8 +48,14 @@ _READING_KEYS: Final = {each.key for each in APIS if each.is_read_only}
 
 
 @asynccontextmanager
-async def opened(hub: Hub, manifest: Manifest, directory: str) -> AsyncIterator[None]:
-    """Serve an extracted archive during the block. Raises ConfigError, and `Broker`'s errors."""
+async def opened(hub: Hub, manifest: Manifest, directory: str) -> AsyncIterator[list[str]]:
+    """Serve an extracted archive during the block. Raises ConfigError, and `Broker`'s errors.
+
+    Yields a warning for each log that has lost records.
+    """
+    stored = await trio.to_thread.run_sync(ends_on_disk, directory)
+    for name, end in manifest.ends:
+        stored[name] = max(stored.get(name, 0), end)
     network, clock = PrivateNetwork(), _EarlierClock(manifest.time_ms)
 
     async def run(node: KeptNode, task_status: trio.TaskStatus[None]) -> None:
@@ -67,8 +75,17 @@ async def opened(hub: Hub, manifest: Manifest, directory: str) -> AsyncIterator[
                 starts.start_soon(nodes.start, run, node)
         await hub.spread_metadata()
         await for_isr(hub, timeout=SETTLE_S)
-        yield
+        yield losses(stored, await _ends_of_leaders(hub, directory))
         nodes.cancel_scope.cancel()
+
+
+async def _ends_of_leaders(hub: Hub, directory: str) -> dict[str, int]:
+    ends = {}
+    for node in hub.select(None):
+        led = await node.ask(Calls.checkpoint)
+        found = await trio.to_thread.run_sync(ends_on_disk, directory, node.id)
+        ends |= {name: found.get(name, 0) for name in led}
+    return ends
 
 
 def _settings(manifest: Manifest, node: KeptNode, directory: str) -> BrokerSettings:
