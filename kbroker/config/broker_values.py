@@ -44,7 +44,7 @@ _MECHANISM_KEYS = (
     "connections.max.reauth.ms",
 )
 # The only keys that a default of the cluster may set for one listener.
-_CLUSTER_WIDE_LISTENER_KEYS = (
+LISTENER_LIMIT_KEYS = (
     "max.connections",
     "max.connection.creation.rate",
     "num.network.threads",
@@ -76,6 +76,7 @@ class BrokerValues(
         self.dynamic_defaults: Mapping[str, str] = {}
         self.dynamic: Mapping[str, str] = {}
         self.updates = 0  # number of dynamic updates applied
+        self.names_read: set[str] = set()  # by the security settings of listeners
         self._texts = static
         self._values = self._parse_all(static)
 
@@ -191,7 +192,7 @@ class BrokerValues(
         """Return True if a dynamic value of the key cannot be a default of the cluster."""
         if name.startswith(LISTENER_PREFIX):
             _, dot, base = name.removeprefix(LISTENER_PREFIX).partition(".")
-            return bool(dot) and base not in _CLUSTER_WIDE_LISTENER_KEYS
+            return bool(dot) and base not in LISTENER_LIMIT_KEYS
         return name in self.keys and self.keys[name].scope is PER_BROKER
 
     def is_fixed(self, name: str) -> bool:

@@ -11,12 +11,13 @@ from typing import TYPE_CHECKING
 from kbroker.config.keys.client import CLIENT_KEYS
 from kbroker.config.keys.removed import FORMER_KEYS
 
-from .broker_values import OWN_KEYS, is_broker_key
-from .definition.fixed import ALLOW_WITHOUT_ACL, SUPER_USERS
+from .broker_values import LISTENER_LIMIT_KEYS, OWN_KEYS, is_broker_key
+from .definition.fixed import ALLOW_WITHOUT_ACL, LISTENER_PREFIX, SUPER_USERS
 from .definition.values import ConfigType
 from .errors import ConfigError
 from .keys.quotas import QUOTA_KEYS
 from .likeness import meant, nearest
+from .parsers.listeners import listener_names
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -128,7 +129,10 @@ def _provider_prefixes(config: BrokerConfig) -> tuple[str, ...]:
 
 
 def notice(config: BrokerConfig) -> str | None:
-    """Return a sentence that lists the settings without effect, or None if there are none."""
+    """Return a sentence that lists the settings without effect, or None if there are none.
+
+    Call it once the listeners have read their security settings.
+    """
     parts = [f"{what}: {', '.join(sorted(names))}" for what, names in _ignored(config) if names]
     return f"these settings have no effect: {'; '.join(parts)}" if parts else None
 
@@ -138,10 +142,33 @@ def _ignored(config: BrokerConfig) -> Iterator[tuple[str, list[str]]]:
     unknown = [name for name in config.unknown if name not in (*used, _PROVIDERS)]
     provider_prefixes = _provider_prefixes(config)
     unknown = [name for name in unknown if not name.startswith(provider_prefixes)]
+    unread = _unread_listener_keys(config)
+    unknown = [name for name in unknown if name not in config.names_read and name not in unread]
     yield "keys that kbroker does not use", list(config.without_effect)
+    yield "keys that no listener of this node reads", unread
     yield "keys of older Kafka releases", [name for name in unknown if name in FORMER_KEYS]
     later = [name for name in unknown if is_broker_key(name)]
     yield f"keys of Kafka releases after {config.release.name}", later
     others = [name for name in unknown if name not in FORMER_KEYS and not is_broker_key(name)]
     hidden = _stray_names(config)
     yield "keys of plugins", ["[hidden]" if name in hidden else name for name in others]
+
+
+def _unread_listener_keys(config: BrokerConfig) -> list[str]:
+    """List the keys that would have an effect if their prefix were one that is read."""
+    prefixed = [name for name in config.static if name.startswith(LISTENER_PREFIX)]
+    for listener in config.controller_listener_names:
+        # A single node uses no controller listener, but the usual files and images configure one.
+        prefix = f"{LISTENER_PREFIX}{listener.lower()}."
+        if not any(name.startswith(prefix) for name in config.names_read):
+            prefixed = [name for name in prefixed if not name.startswith(prefix)]
+    if not prefixed:
+        return []
+    limits = {  # which are read later, for each listener
+        f"{LISTENER_PREFIX}{each.lower()}.{key}"
+        for each in listener_names(config)
+        for key in LISTENER_LIMIT_KEYS
+    }
+    endings = tuple(f".{name}" for name, key in config.keys.items() if key.has_effect)
+    others = {*config.names_read, *limits, *config.without_effect, *_stray_names(config)}
+    return [name for name in prefixed if name.endswith(endings) and name not in others]

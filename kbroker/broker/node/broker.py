@@ -173,6 +173,8 @@ class Broker:
         config = self._config
         _check_names(config)
         authentication = self._authentication = self._load_authentication()
+        if (without_effect := notice(config)) is not None:
+            log.warning(without_effect)
         with contextlib.ExitStack() as stack:
             bound = BoundListeners(self._network)
             stack.callback(bound.close)
@@ -430,14 +432,11 @@ def make_data_directory(stack: contextlib.ExitStack, disk: Disk) -> str:
 
 
 def _check_names(config: BrokerConfig) -> None:
-    """Warn once about settings without effect. Raises StartupError for a mistaken key."""
+    """Raise StartupError for a mistaken key."""
     try:
         check_names(config)
-        said = notice(config)
     except ConfigError as error:
         raise StartupError(str(error)) from error
-    if said is not None:
-        log.warning(said)
 
 
 def _start_sentence(error: StorageError) -> str:

@@ -31,8 +31,14 @@ class SecuritySettings:
         texts: Mapping[str, str],
         prefixes: tuple[str, ...] = ("",),
         behaviour: Behaviour = DEFAULT.behaviour,
+        names_read: set[str] | None = None,
     ) -> None:
-        """`prefixes` are tried in their order. `behaviour` is that of the broker's release."""
+        """`prefixes` are tried in their order. `behaviour` is that of the broker's release.
+
+        Each name whose value is read is added to `names_read`. A broker's start warns of the other
+        keys of listeners, so read a key then, and not only when it is needed.
+        """
+        self._names_read = set() if names_read is None else names_read
         self.behaviour = behaviour
         self._texts = texts
         self._prefixes = prefixes
@@ -43,20 +49,24 @@ class SecuritySettings:
         texts = {
             name: config.text(name) or "" for name in config.set_names if _counts(config, name)
         }
-        return cls(texts, (f"listener.name.{listener.lower()}.", ""), config.release.behaviour)
+        prefixes = f"listener.name.{listener.lower()}.", ""
+        return cls(texts, prefixes, config.release.behaviour, config.names_read)
 
     def of_mechanism(self, mechanism: str) -> SecuritySettings:
         """Return the settings of one SASL mechanism of this listener."""
         prefix = f"{self._prefixes[0]}{mechanism.lower()}."
-        return SecuritySettings(self._texts, (prefix, *self._prefixes), self.behaviour)
+        return SecuritySettings(
+            self._texts, (prefix, *self._prefixes), self.behaviour, self._names_read
+        )
 
     def only_prefixed(self) -> SecuritySettings:
         """Return a view that sees only the keys with the longest prefix."""
-        return SecuritySettings(self._texts, self._prefixes[:1], self.behaviour)
+        return SecuritySettings(self._texts, self._prefixes[:1], self.behaviour, self._names_read)
 
     def __getitem__(self, key: Key[T]) -> T:
         """Return the key's value. Raises ConfigError if its text is invalid."""
-        text = self._texts.get(self.name(key))
+        self._names_read.add(name := self.name(key))
+        text = self._texts.get(name)
         return key.default if text is None else key.parse(text)
 
     def name(self, key: Key[Any]) -> str:

@@ -7,19 +7,17 @@ publishes.
 
 from __future__ import annotations
 
-import json
 import logging
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 import jwt
 import trio
-from cryptography.exceptions import UnsupportedAlgorithm
 
 from kbroker.common.containment import contain
 from kbroker.config import BrokerConfig as Keys
 
 from .endpoint import Endpoint, EndpointError
+from .jwks import SigningKey, signing_keys
 from .oauthbearer import InvalidToken, accept_claims, claim_ms
 from .unsecured_tokens import decode_part
 
@@ -33,12 +31,6 @@ if TYPE_CHECKING:
 
 # A token with an unknown key id makes the broker read the keys early, but not more often than this.
 REFRESH_INTERVAL_S_MIN: Final = 1.0
-RSA_BITS_MIN: Final = 2048  # RFC 7518
-_ALGORITHMS: Final = {  # by key type
-    "RSA": ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
-    "EC": ("ES256", "ES384", "ES512"),
-    "OKP": ("EdDSA",),
-}
 
 log = logging.getLogger("kbroker.authentication")
 
@@ -70,9 +62,12 @@ class SignedValidator:
         self._refuses_audiences = not self._audience and not is_waived
         self._principal_claim = settings[Keys.sasl_oauthbearer_sub_claim_name]
         self._skew_ms = settings[Keys.sasl_oauthbearer_clock_skew_seconds] * 1000
+        self._interval_s = settings[Keys.sasl_oauthbearer_jwks_endpoint_refresh_ms] / 1000
+        self._backoff_ms = max(settings[Keys.sasl_oauthbearer_jwks_endpoint_retry_backoff_ms], 1)
+        self._retry_ms = settings[Keys.sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms]
         self._settings = settings
         self._clock = clock
-        self._keys: list[tuple[dict[str, Any], tuple[str, ...]]] = []
+        self._keys: list[SigningKey] = []
         self._content: bytes | None = None  # the JWKS that was parsed last, valid or not
         self._problem: str | None = None  # why the keys could not be refreshed since then
         self._key_missed = trio.Event()
@@ -98,8 +93,6 @@ class SignedValidator:
                 continue
             try:
                 key = jwt.PyJWK(members, algorithm)  # which is bound to one algorithm
-                # This checks that the curve fits it. PyJWT 2.12 does so only for a raw key.
-                key.Algorithm.prepare_key(key.key)
                 return jwt.decode(
                     token,
                     key,
@@ -130,10 +123,9 @@ class SignedValidator:
         except EndpointError as error:
             raise self._settings.error(Keys.sasl_oauthbearer_jwks_endpoint_url, error) from error
         task_status.started()
-        interval_s = self._settings[Keys.sasl_oauthbearer_jwks_endpoint_refresh_ms] / 1000
         while not self._endpoint.is_file:
             await trio.sleep(REFRESH_INTERVAL_S_MIN)
-            with trio.move_on_after(max(interval_s - REFRESH_INTERVAL_S_MIN, 0)):
+            with trio.move_on_after(max(self._interval_s - REFRESH_INTERVAL_S_MIN, 0)):
                 await self._key_missed.wait()
             self._key_missed = trio.Event()
             try:
@@ -144,9 +136,7 @@ class SignedValidator:
                 contain(error, "refreshing the JWKS")
 
     async def _load(self) -> None:
-        settings = self._settings
-        backoff_ms = max(settings[Keys.sasl_oauthbearer_jwks_endpoint_retry_backoff_ms], 1)
-        left_ms = settings[Keys.sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms]
+        backoff_ms, left_ms = self._backoff_ms, self._retry_ms
         while True:
             try:
                 content = await self._endpoint.read()
@@ -163,8 +153,7 @@ class SignedValidator:
         """Replace the keys with the usable ones of a JWKS. Raises EndpointError if it is none."""
         if content != self._content:
             self._content = content
-            entries = _entries(content)
-            self._keys = list(filter(None, map(_signing_key, entries)))
+            self._keys = signing_keys(content, self._endpoint.key_name)
             if not self._keys:
                 log.warning("the JWKS of %s has no usable key", self._endpoint.key_name)
         self._problem = None
@@ -173,32 +162,3 @@ class SignedValidator:
         if str(error) != self._problem:
             self._problem = str(error)
             log.warning("keeping the previous keys of %s: %s", self._endpoint.key_name, error)
-
-
-def _entries(content: bytes) -> list[Any]:
-    """Return the entries of a JWKS. Raises EndpointError if the content is no JWKS."""
-    with suppress(ValueError, TypeError, KeyError, RecursionError):
-        if isinstance(entries := json.loads(content)["keys"], list):
-            return entries
-    raise EndpointError("the content is not a valid JWKS")
-
-
-def _signing_key(entry: Any) -> tuple[dict[str, Any], tuple[str, ...]] | None:
-    """Return an entry's public members and algorithms, or None if it must not verify signatures."""
-    if not isinstance(entry, dict):
-        return None
-    # Some providers write null for a member that is not set, and Kafka reads it that way.
-    entry = {name: value for name, value in entry.items() if value is not None}
-    try:
-        possible = _ALGORITHMS.get(entry["kty"], ())
-        algorithms = tuple(each for each in possible if entry.get("alg", each) == each)
-        operations = entry.get("key_ops", ["verify"])
-        if not algorithms or entry.get("use", "sig") != "sig" or "verify" not in operations:
-            return None
-        public = {name: value for name, value in entry.items() if name != "d"}
-        key = jwt.PyJWK(public, algorithms[0])
-    except (ValueError, TypeError, KeyError, UnsupportedAlgorithm, jwt.PyJWTError):
-        return None  # RFC 7517 says to skip it, and the other keys must still be replaced
-    if entry["kty"] == "RSA" and key.key.key_size < RSA_BITS_MIN:
-        return None
-    return public, algorithms

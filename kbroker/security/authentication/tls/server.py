@@ -41,6 +41,8 @@ class TlsServer:
         self._client_auth = own[Keys.ssl_client_auth]
         self.context = server_context(settings, identities, self._client_auth)
         self._settings = settings
+        waivers = Keys.ssl_allow_dn_changes, Keys.ssl_allow_san_changes
+        self._waived = {each.name for each in waivers if settings[each]}
         self._certificate = identities[0].chain[0]
         try:
             self._rules = PrincipalRules(settings[Keys.ssl_principal_mapping_rules])
@@ -81,7 +83,7 @@ class TlsServer:
                 Keys.ssl_allow_san_changes,
             ),
         ):
-            if is_changed and not self._settings[waiver]:
+            if is_changed and waiver.name not in self._waived:
                 raise new._settings.error(
                     Keys.ssl_keystore_location,
                     f"the new certificate {what}, and {waiver.name} is false",

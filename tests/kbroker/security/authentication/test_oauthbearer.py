@@ -165,6 +165,60 @@ async def test_a_jwks_file_is_checked_at_each_login(tmp_path, caplog):
         assert not await is_accepted(rig, tmp_path, token)
 
 
+@pytest.mark.parametrize("size", [31, 33])
+async def test_a_coordinate_may_lack_its_leading_zero_or_have_a_sign_byte(tmp_path, size):
+    keys = (ec.derive_private_key(each, ec.SECP256R1()) for each in range(1, 10_000))
+    key = next(each for each in keys if each.public_key().public_numbers().x < 1 << 248)
+    numbers = key.public_key().public_numbers()
+    x, y = (
+        base64url_encode(each).decode()
+        for each in (numbers.x.to_bytes(size), numbers.y.to_bytes(33))
+    )
+    async with with_jwks_file(tmp_path) as (rig, publish, content):
+        publish({"kty": "EC", "crv": "P-256", "x": x, "y": y})
+        assert await is_accepted(rig, tmp_path, signed_with(content, key, "ES256"))
+
+
+async def test_each_skipped_key_is_logged_once_with_the_reason(tmp_path, caplog):
+    caplog.set_level("INFO", "kbroker.authentication")
+    skipped = [entry("a", x="AA"), entry("b", alg="ES384"), entry("c", use="enc"), {"kty": "oct"}]
+    async with with_jwks_file(tmp_path) as (rig, publish, content):
+        publish(entry("first"), *skipped)
+        for _ in range(2):
+            assert await is_accepted(rig, tmp_path, signed(content))
+    found = [
+        (each.levelname, each.message) for each in caplog.records if "skipping" in each.message
+    ]
+    start = "skipping keys in the JWKS of sasl.oauthbearer.jwks.endpoint.url: "
+    assert found == [
+        (
+            "WARNING",
+            f"{start}'a' is malformed; 'b' has no type, curve and algorithm that kbroker accepts; "
+            "entry 5 has no type, curve and algorithm that kbroker accepts",
+        ),
+        ("INFO", f"{start}'c' is not for signatures"),
+    ]
+
+
+async def test_the_start_lists_exactly_the_keys_of_listeners_that_nothing_reads(tmp_path, caplog):
+    (tmp_path / "jwks").write_text(jwks(), "utf-8")
+    keys = validating((tmp_path / "jwks").as_uri()) | {
+        f"sasl.oauthbearer.jwks.endpoint.{each}.ms": "5000"
+        for each in ("refresh", "retry.backoff", "retry.backoff.max")
+    }
+    read = {f"listener.name.in.oauthbearer.{name}": text for name, text in keys.items()}
+    read["listener.name.in.max.connections"] = "100"
+    read["listener.name.controller.ssl.client.auth"] = "none"  # as soon as there is a second node
+    names = "in.num.partitions", "in.plain.sasl.oauthbearer.expected.issuer", "typo.max.connections"
+    unread = {f"listener.name.{each}": "100" for each in names}
+    async with running("SASL_PLAINTEXT", read | unread) as rig:
+        content = claims(rig.clock.wall_ms() // 1000)
+        assert await is_accepted(rig, tmp_path, signed(content))
+        assert not await is_accepted(rig, tmp_path, unsecured_token(content))
+    (line,) = (each for each in caplog.messages if "no effect" in each)
+    assert {name for name in read | unread if name in line} == set(unread)
+
+
 async def test_unusable_entries_of_a_jwks_do_not_stop_a_rotation(tmp_path):
     public = ed448.Ed448PrivateKey.generate().public_key()
     others = [
