@@ -160,7 +160,7 @@ def _unread_listener_keys(config: BrokerConfig) -> list[str]:
     for listener in config.controller_listener_names:
         # A single node uses no controller listener, but the usual files and images configure one.
         prefix = f"{LISTENER_PREFIX}{listener.lower()}."
-        if not any(name.startswith(prefix) for name in config.names_read):
+        if not any(name.startswith(prefix) for name in sorted(config.names_read)):
             prefixed = [name for name in prefixed if not name.startswith(prefix)]
     if not prefixed:
         return []
@@ -170,5 +170,5 @@ def _unread_listener_keys(config: BrokerConfig) -> list[str]:
         for key in LISTENER_LIMIT_KEYS
     }
     endings = tuple(f".{name}" for name, key in config.keys.items() if key.has_effect)
-    others = {*config.names_read, *limits, *config.without_effect, *_stray_names(config)}
+    others = config.names_read | limits | set(config.without_effect) | _stray_names(config)
     return [name for name in prefixed if name.endswith(endings) and name not in others]

@@ -39,7 +39,7 @@ def ends_on_disk(directory: str, node: int | None = None) -> dict[str, int]:
     """Return each partition's highest end offset in an extracted archive. Raises OSError."""
     root = Path(native_path(directory))
     paths = root.glob(f"{'*' if node is None else node}/*/*/*{LOG}")
-    return _ends((p.relative_to(root).as_posix(), partial(p.open, "rb")) for p in paths)
+    return _ends((p.relative_to(root).as_posix(), partial(_open, p)) for p in paths)
 
 
 def losses(stored: Mapping[str, int], opened: Mapping[str, int]) -> list[str]:
@@ -53,6 +53,10 @@ def losses(stored: Mapping[str, int], opened: Mapping[str, int]) -> list[str]:
     if more := len(lost[NAMED_MAX:]):
         sentences.append(f"Records are also lost in {count_text(more, 'other log')}.")
     return sentences
+
+
+def _open(path: Path) -> BinaryIO:
+    return path.open("rb")
 
 
 def _ends(files: Iterable[tuple[str, Callable[[], BinaryIO]]]) -> dict[str, int]:

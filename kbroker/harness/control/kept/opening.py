@@ -80,7 +80,7 @@ async def opened(hub: Hub, manifest: Manifest, directory: str) -> AsyncIterator[
 
 
 async def _ends_of_leaders(hub: Hub, directory: str) -> dict[str, int]:
-    ends = {}
+    ends: dict[str, int] = {}
     for node in hub.select(None):
         led = await node.ask(Calls.checkpoint)
         found = await trio.to_thread.run_sync(ends_on_disk, directory, node.id)
