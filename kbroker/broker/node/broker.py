@@ -326,8 +326,12 @@ class Broker:
             rng=self._rng,
         )
         try:
-            timeout_ms = self._config.initial_broker_registration_timeout_ms
-            await registration.register(request, timeout_ms, node.store.damaged_replicas)
+            await registration.register(
+                request,
+                self._config.initial_broker_registration_timeout_ms,
+                node.store.damaged_replicas,
+                is_recorded=partial(registration.is_in, controller.image),
+            )
         except RequestError as error:
             raise StartupError(f"cannot register with the controller: {error}") from error
         # Start heartbeats now: the next steps may outlast the broker's session.

@@ -128,11 +128,15 @@ class Registration:
         request: BrokerRegistrationRequest,
         timeout_ms: int,
         damaged: Mapping[Replica, bytes] | None = None,
+        *,
+        is_recorded: Callable[[], bool] = lambda: False,
     ) -> None:
         """Register this broker and wait until it is unfenced. Raises RequestError if rejected.
 
         Transient errors are retried for `timeout_ms`: there may be no controller yet, or an earlier
-        incarnation's session may still be alive.
+        incarnation's session may still be alive. Once the registration `is_recorded` in this node's
+        metadata, a timeout is always retried, since this node's own controller responds only when
+        the logs are open.
 
         `damaged` has the directory ids of the replicas that have lost records since a clean stop.
         They are in DAMAGED_DIRECTORY while the broker registers, so that our controller takes
@@ -162,7 +166,9 @@ class Registration:
                 if trio.current_time() >= again_s and self._is_registration_missing:
                     is_registered = False
             except RequestError as error:
-                if error.code not in MAY_PASS or trio.current_time() >= deadline_s:
+                is_opening_logs = error.code is ErrorCode.REQUEST_TIMED_OUT and is_recorded()
+                is_late = trio.current_time() >= deadline_s and not is_opening_logs
+                if error.code not in MAY_PASS or is_late:
                     raise
                 if self._log_once.is_news(str(error)):
                     log.info("this broker cannot register yet: %s", error)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import trio
 
+from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.node.addresses import listeners
 from kbroker.broker.node.registration import Registration, registration_request
 from kbroker.config import BrokerConfig
@@ -29,7 +30,11 @@ from kbroker.wire.messages.broker_registration import (
 from tests.controller.parts import Cluster
 from tests.kbroker.broker.broker_requests import metadata, one
 from tests.sim.simulator.broker import Machine
+from tests.sim.simulator.cluster import simulate
 from tests.sim.simulator.disk import SimDisk
+
+from .replicated import create_on, produce
+from .several import start
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -89,6 +94,34 @@ async def test_a_broker_whose_controller_waits_for_its_disk_is_not_fenced_meanwh
         disk.fsync_s = 0.0
         response = await metadata(client, "t")
         assert response.topics[0].partitions[0].leader_epoch == 0
+
+
+def test_opening_the_logs_does_not_count_against_the_registration_timeout(monkeypatch):
+    """The node's own controller responds to the registration only when the logs are open."""
+    forget_predecessor = LogStore.forget_predecessor
+
+    async def take_long(*args):
+        await trio.sleep(6)
+        await forget_predecessor(*args)
+
+    def settings(node_id):
+        timeouts = {
+            "initial.broker.registration.timeout.ms": "3000",
+            "controller.socket.timeout.ms": "2000",
+        }
+        listeners = {"listeners": "PLAINTEXT://node1:9092,CONTROLLER://node1:9093"}
+        roles = listeners if node_id == 1 else {"process.roles": "broker"}
+        return {"controller.quorum.voters": "1@node1:9093", **roles, **timeouts}
+
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, [1])
+        cluster.node(1).kill()
+        monkeypatch.setattr(LogStore, "forget_predecessor", take_long)
+        await start(cluster, 1)
+        assert not (await produce(cluster, 1, b"a")).error_code
+
+    simulate(story, nodes=2, settings=settings)
 
 
 class _Prompt:
