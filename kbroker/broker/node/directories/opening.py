@@ -121,6 +121,7 @@ def open_node(
         if not directories:
             raise ValueError(f"none of the log directories {', '.join(paths)} can be used")
         _check_metadata_log(quorum, opened.values())
+        _check_founding(disk, quorum, directories, config)
         _check_unique(disk, directories, opened.values())
         for each in opened.values():
             each.reserve.begin(0 if is_temporary else reserve_bytes)
@@ -285,6 +286,27 @@ def _check_none_missing(
 
         empty = next(each.path for each in directories if each.meta is None)
         raise ValueError(missing_replicas_text(empty, missing, cluster_id))
+
+
+def _check_founding(
+    disk: Disk, quorum: LogDir, directories: Iterable[LogDir], config: BrokerConfig
+) -> None:
+    """Raise ValueError if a controller that has lost its metadata log would found a new quorum.
+
+    Only that log may have named the other voters. Formatting leaves a metadata log or a bootstrap
+    file, and no partitions.
+    """
+    if quorum.meta is None or quorum.logs.holds(CLUSTER_METADATA, PARTITION):
+        return
+    if config.controller_quorum_voters or not static_voters(config) or not meets_others(config):
+        return
+    if any(each.logs for each in directories) or not disk.exists(f"{quorum.path}/{BOOTSTRAP_FILE}"):
+        raise ValueError(
+            f"{quorum.path} is formatted, but its metadata log, {CLUSTER_METADATA}-{PARTITION}, is "
+            "missing. If the quorum has other controllers, list them in "
+            "controller.quorum.bootstrap.servers, and this node fetches the metadata from them. "
+            "Otherwise put the metadata log back, or start a new cluster in empty directories"
+        )
 
 
 def _check_unique(disk: Disk, directories: Sequence[LogDir], with_quorum: Iterable[LogDir]) -> None:

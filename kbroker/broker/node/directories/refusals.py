@@ -100,6 +100,8 @@ def _cure(config: BrokerConfig, path: str) -> str:
     if CONTROLLER not in config.process_roles:
         return f"The controllers have the same metadata, so {fetch}"
     if meets_others(config):
+        if not config.controller_quorum_voters:
+            fetch = f"check that controller.quorum.bootstrap.servers lists them, then {fetch}"
         return (
             f"If the other controllers have a leader without this node, {fetch}. Otherwise it may "
             f"be the only record of the topics: {restore}"

@@ -224,6 +224,35 @@ def test_a_broker_does_not_join_a_controller_that_started_on_an_empty_volume(
     simulate(story, nodes=2, settings=dynamic, prepare=format_dynamic)
 
 
+@pytest.mark.parametrize(
+    ("release", "roles"), [("4.4", "controller"), ("4.3", "broker,controller")]
+)
+def test_a_voter_that_has_lost_its_metadata_log_does_not_found_another_quorum(release, roles):
+    """Its bootstrap servers still name only itself, as when it founded this quorum."""
+
+    def settings(node_id):
+        found = {**dynamic(node_id), "kbroker.release": release}
+        if node_id == VOTER and roles != "controller":
+            listeners = f"PLAINTEXT://node{VOTER}:9092,{found['listeners']}"
+            found |= {"process.roles": roles, "listeners": listeners}
+        return found
+
+    async def story(cluster):
+        await cluster.ready()
+        await trio.sleep(2)
+        await create_on(cluster, [BROKER] if roles == "controller" else [BROKER, VOTER])
+        assert await add_voter(cluster, SPARE, 9093) == (ErrorCode.NONE, [VOTER, SPARE])
+        await stop(cluster, VOTER)
+        node = cluster.node(VOTER)
+        node.disk.remove_tree(METADATA)
+        node.start()
+        await node.settled()
+        assert not node.is_running
+        assert "list them in controller.quorum.bootstrap.servers" in str(node.errors.pop())
+
+    simulate(story, nodes=3, settings=settings, prepare=format_dynamic)
+
+
 async def add_voter(cluster, node_id, port):
     request = AddRaftVoterRequest(
         cluster_id=None,
