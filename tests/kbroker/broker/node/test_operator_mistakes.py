@@ -4,6 +4,7 @@ import pytest
 import trio
 
 from kbroker.broker.metadata_log.format import InitialVoters
+from kbroker.broker.node.channels.peers import Peers
 from kbroker.client.admin import cluster_state, topics
 from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet
 from kbroker.wire.errors import ErrorCode
@@ -272,16 +273,28 @@ async def add_voter(cluster, node_id, port):
     [
         pytest.param(SPARE, 9093, "kill", ErrorCode.REQUEST_TIMED_OUT, id="stopped"),
         pytest.param(SPARE, 9093, "pause", ErrorCode.REQUEST_TIMED_OUT, id="frozen"),
+        pytest.param(SPARE, 9093, "old", ErrorCode.INVALID_REQUEST, id="without kraft.version"),
         pytest.param(SPARE, 9099, None, ErrorCode.REQUEST_TIMED_OUT, id="wrong port"),
         pytest.param(BROKER, 9093, None, ErrorCode.REQUEST_TIMED_OUT, id="broker"),
         pytest.param(BROKER, 9092, None, ErrorCode.INVALID_REQUEST, id="broker's own port"),
     ],
 )
-def test_a_node_that_cannot_vote_is_not_added_to_the_voters(node_id, port, trouble, code):
+def test_a_node_that_cannot_vote_is_not_added_to_the_voters(
+    node_id, port, trouble, code, monkeypatch
+):
+    api_versions = Peers.api_versions
+
+    async def without_features(*args):
+        response = await api_versions(*args)
+        response.supported_features = []
+        return response
+
     async def story(cluster):
         await cluster.ready()
         await trio.sleep(2)
-        if trouble:
+        if trouble == "old":
+            monkeypatch.setattr(Peers, "api_versions", without_features)
+        elif trouble:
             getattr(cluster.node(node_id), trouble)()
         assert await add_voter(cluster, node_id, port) == (code, [VOTER])
         await create_on(cluster, [BROKER])  # the quorum still commits

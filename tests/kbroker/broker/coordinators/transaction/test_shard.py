@@ -141,14 +141,17 @@ def unless(codes: Collection[ErrorCode], ask: Callable[[], T]) -> T | None:
 
 
 @pytest.mark.parametrize("version", [0, 2])
-def test_a_partition_that_joins_later_does_not_extend_the_timeout(version):
+def test_each_transaction_times_out_from_its_own_first_partition(version):
     coordinator = Coordinator(version)
     producer = coordinator.init(None)
-    started_ms = coordinator.join(producer).started_ms
-    coordinator.now = Now(TIMEOUT_MS, started_ms + TIMEOUT_MS)
-    assert len(coordinator.join(producer, ("t", 1)).partitions) == 2
-    assert not coordinator.shard.is_overdue(NAME, coordinator.now)
-    assert coordinator.shard.is_overdue(NAME, Now(TIMEOUT_MS + 1, started_ms + TIMEOUT_MS + 1))
+    for _ in range(2):
+        timer_ms, started_ms = coordinator.now.timer_ms, coordinator.join(producer).started_ms
+        now = coordinator.now = Now(timer_ms + TIMEOUT_MS, started_ms + TIMEOUT_MS)
+        assert len(coordinator.join(producer, ("t", 1)).partitions) == 2
+        assert not coordinator.shard.is_overdue(NAME, now)
+        assert coordinator.shard.is_overdue(NAME, Now(now.timer_ms + 1, now.wall_ms + 1))
+        producer = coordinator.end(producer, is_commit=True)
+        coordinator.complete()
 
 
 FENCED = (ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_ID_MAPPING)
