@@ -146,19 +146,16 @@ def test_the_start_and_the_idle_memory_in_the_readme_are_those_of_the_benchmarks
         )
 
 
-def test_the_readme_names_a_broker_as_ahead_only_if_the_ranges_of_five_runs_are_apart():
+def test_each_row_of_the_readmes_table_has_the_medians_of_one_benchmark_and_their_ratio():
     readme, benchmarks = (user_pages()[each] for each in ("README.md", "docs/benchmarks.md"))
+    medians = re.sub(r" \([\d,.]+ to [\d,.]+\)", "", benchmarks)
+    measured = [line.strip("| ").split(" | ")[2:] for line in medians.splitlines()]
     row = r"(?m)^\| ([^|]+) \| (\d[^|]+) \| (\d[^|]+) \| ([^|]+) \|$"
-    for _, (title, ours, theirs, ahead) in found_in({"README.md": readme}, row):
-        is_measured = f"| 5 | {ours} | {theirs} |" in benchmarks
-        assert is_measured, f"{title}: benchmarks.md has no row of five runs with these figures."
-        (our_low, our_high), (their_low, their_high) = (
-            map(number, re.search(r"\((\S+) to (\S+)\)", each).groups()) for each in (ours, theirs)
-        )
-        is_level = our_low <= their_high and their_low <= our_high
-        is_better = our_low > their_low if "/s " in ours else our_low < their_low
-        expected = "level" if is_level else "kbroker" if is_better else "Apache Kafka"
-        assert ahead == expected, f"{title}: correct the README's last column."
+    for _, (title, ours, theirs, ratio) in found_in({"README.md": readme}, row):
+        is_measured = any(cells[:1] == [ours] and theirs in cells[1:] for cells in measured)
+        assert is_measured, f"{title}: benchmarks.md has no row with these figures."
+        quotient = number(ours.split()[0]) / number(theirs.split()[0])
+        assert abs(float(ratio) - quotient) < 0.01, f"{title}: correct the README's ratio."
 
 
 def test_every_seed_file_in_the_manual_is_read(tmp_path):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-HEADLINE_ROUNDS = 5  # the README repeats these figures, and compares their ranges
+HEADLINE_ROUNDS = 5  # the README repeats these figures
 REPLICATED_JIT_SHARE_MAX = 0.05  # of a warm cluster's CPU time
 
 
