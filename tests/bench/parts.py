@@ -144,13 +144,10 @@ PARTS = {
         f"{_FULL.codec_large_records} of 50 KB to one partition, with its default batch size. "
         f"The brokers take turns, after {_FULL.codec_warm_ups} passes of the Java client to warm "
         "up. The CPU of Apache Kafka's compiler is left out. The median is that of one run of "
-        f"every cell. The {_FULL.codec_candidates} cells with the lowest ratios and the "
-        f"{_FULL.codec_candidates} with the highest then run {_FULL.codec_repeats} more times, and "
-        "only these runs decide the best and the worst. They come last, when a JVM may be warmer, "
-        "and even the best can be above the median.",
+        f"every cell. The {_FULL.codec_candidates} cells with the highest ratios then run "
+        f"{_FULL.codec_repeats} more times, and only these runs decide the worst.",
         (
-            _row("producers.best", "CPU over Apache Kafka's: the best cell", "x"),
-            _row("producers.median", "the median cell", "x"),
+            _row("producers.median", "CPU over Apache Kafka's: the median cell", "x"),
             _row("producers.worst", "the worst cell", "x", limit=1.5),
         ),
     ),

@@ -36,7 +36,7 @@ class Sizes:
     codec_small_records: int = 10_000  # for one library and codec
     codec_large_records: int = 100
     codec_warm_ups: int = 3  # passes of the first library
-    codec_candidates: int = 3  # for the best cell, and as many for the worst
+    codec_candidates: int = 3  # for the worst cell
     codec_repeats: int = 5  # of each candidate
     searches: int = 300  # by time
     deleted_acls: int = 3_000

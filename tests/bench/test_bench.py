@@ -252,26 +252,20 @@ def collected(results):
     return measured
 
 
-def test_cells_that_are_extreme_only_in_their_first_run_are_not_the_best_or_the_worst():
+def test_a_cell_that_is_costly_only_in_its_first_run_is_not_the_worst():
     first = {"lucky": 0.1, "cheap": 0.3, "plain": 0.7, "costly": 1.2, "unlucky": 2.4}
-    later = {
-        "lucky": [0.6, 0.1, 0.6],
-        "cheap": [0.3, 0.9, 0.4],
-        "costly": [1.1, 1.3, 0.2],
-        "unlucky": [0.5, 3.0, 0.5],
-    }
+    later = {"costly": [1.1, 1.3, 0.2], "unlucky": [0.5, 3.0, 0.5]}
     sizes = Sizes(codec_candidates=2, codec_repeats=3)
     measured = collected(cells.summarize(first, lambda cell, _runs: later[cell], sizes))
     assert table(measured.samples, PARTS["producers"].rows).splitlines()[2:] == [
-        "| CPU over Apache Kafka's: the best cell | 3 | 0.40 x (0.30 to 0.90) |",
-        "| the median cell | 1 | 0.70 x |",
+        "| CPU over Apache Kafka's: the median cell | 1 | 0.70 x |",
         "| the worst cell | 3 | 1.10 x (0.20 to 1.30) |",
     ]
     assert measured.notes == ["There are 5 cells, and the worst of the repeated ones is costly."]
 
 
-@pytest.mark.parametrize(("count", "expected"), [(152, [0, 1, 2, 149, 150, 151]), (2, [0, 1])])
-def test_only_the_cells_at_both_ends_are_repeated_and_each_only_once(count, expected):
+@pytest.mark.parametrize(("count", "expected"), [(152, [149, 150, 151]), (2, [0, 1])])
+def test_only_the_costliest_cells_are_repeated_and_each_only_once(count, expected):
     calls = []
 
     def repeat(cell, runs):
@@ -300,7 +294,7 @@ def test_the_producers_part_names_its_worst_cell_and_what_it_did_not_run(tmp_pat
     brokers = [columns.kbroker(), columns.kbroker()._replace(name=PEER)]
     measured = collected(cells.compare(brokers, tmp_path, QUICK))
     runs = [len(measured.samples[OURS][row.name]) for row in PARTS["producers"].rows]
-    assert runs == [QUICK.codec_repeats, 1, QUICK.codec_repeats]
+    assert runs == [1, QUICK.codec_repeats]
     worst, not_run = measured.notes[:2]
     assert worst.startswith("There are 2 cells, and the worst of the repeated ones is aiokafka, ")
     assert ", codec lz4, " in worst

@@ -87,17 +87,16 @@ def compare(columns: list[Column], folder: Path, sizes: Sizes) -> Results:
 def summarize(
     ratios: dict[Cell, float], repeat: Callable[[Cell, int], list[float]], sizes: Sizes
 ) -> Results:
-    """Yield the median of the cells' first runs, and each repeated run of the best and the worst.
+    """Yield the median of the cells' first runs, and each repeated run of the worst cell.
 
-    A first run is so short that the lowest and the highest ratios are often noise. So they only
-    select the cells to repeat, and are left out of those cells' medians.
+    A first run is so short that the highest ratios are often noise. So they only select the cells
+    to repeat, and are left out of those cells' medians.
     """
-    ranked = sorted(ratios, key=ratios.__getitem__)
-    candidates = dict.fromkeys(ranked[: sizes.codec_candidates] + ranked[-sizes.codec_candidates :])
+    candidates = sorted(ratios, key=ratios.__getitem__)[-sizes.codec_candidates :]
     repeated = {cell: repeat(cell, sizes.codec_repeats) for cell in candidates}
-    best, worst = (pick(repeated, key=lambda cell: median(repeated[cell])) for pick in (min, max))
-    for low, high in zip(repeated[best], repeated[worst], strict=True):
-        yield OURS, Findings({"producers.best": low, "producers.worst": high})
+    worst = max(repeated, key=lambda cell: median(repeated[cell]))
+    for ratio in repeated[worst]:
+        yield OURS, Findings({"producers.worst": ratio})
     note = f"There are {len(ratios)} cells, and the worst of the repeated ones is {worst}."
     yield OURS, Findings({"producers.median": median(ratios.values())}, notes=[note])
 
