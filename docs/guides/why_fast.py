@@ -1,4 +1,4 @@
-"""Each thing that makes Kafka fast, switched off and on, and measured on your machine.
+"""Measures techniques that make Kafka fast on your machine, each switched off and on.
 
 Run: python why_fast.py [PICTURE.svg]
 """
@@ -6,10 +6,8 @@ Run: python why_fast.py [PICTURE.svg]
 import mmap
 import os
 import random
-import socket
 import sys
 import tempfile
-import threading
 import time
 
 from confluent_kafka import Producer
@@ -80,27 +78,6 @@ def look_up(path, *, mapped):
                     high = middle
 
 
-def send(path, *, by_the_kernel):
-    """To a consumer, over a socket."""
-    ours, theirs = socket.socketpair()
-
-    def receive():
-        while theirs.recv(MB):
-            pass
-
-    reader = threading.Thread(target=receive)
-    reader.start()
-    with open(path, "rb", buffering=0) as file:
-        if by_the_kernel:
-            ours.sendfile(file)
-        else:
-            while data := file.read(64 * 1024):
-                ours.sendall(data)
-    ours.close()
-    reader.join()
-    theirs.close()
-
-
 # --- What the broker and its clients do
 
 
@@ -153,12 +130,6 @@ with tempfile.NamedTemporaryFile() as file:
         "They are read from the page cache",
         size_mb / seconds(lambda: read_whole(file.name, from_disk=True)),
         size_mb / seconds(lambda: read_whole(file.name, from_disk=False)),
-        "MB/s",
-    )
-    tell(
-        "sendfile: the kernel sends them",
-        size_mb / seconds(lambda: send(file.name, by_the_kernel=False)),
-        size_mb / seconds(lambda: send(file.name, by_the_kernel=True)),
         "MB/s",
     )
     tell(
