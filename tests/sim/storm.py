@@ -7,7 +7,7 @@
     python -m tests.sim.storm --seeds 1000 --consumers           # a consumer group of KIP-848
     python -m tests.sim.storm --seeds 1000 --streams             # a streams group of KIP-1071
 
-Each seed also draws its features (`features.py`), such as an authorizer.
+Each seed also draws its features (`features.py`), such as an authorizer, age or an operator.
 
 A run that fails is repeated with fewer and fewer faults. What is left of them is printed as a
 storm that a test can keep (`tests/sim/test_storms.py`), and the next seed follows. In the end, a

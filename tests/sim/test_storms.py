@@ -17,15 +17,28 @@ from itertools import count
 from typing import TYPE_CHECKING, Any
 
 import pytest
+import trio
 
+from kbroker.broker.log_dirs.maintenance import Maintenance
+from kbroker.broker.partitions.partition import Partition
 from kbroker.storage.log.unified_log import Log
 from tests.kit.seeds import slow_after_first
 
 from .checks.audit import table, uncompared
 from .checks.model import Model, Violation
 from .clients.long_lived import Client
+from .clients.operator.groups import Groups
 from .faults.drawn import Fault, overloads_of
-from .faults.features import AUTHORIZER, COMPACTED_TRANSACTIONS, FULL_DISK, RANDOM_TURNS
+from .faults.features import (
+    AGE,
+    AUTHORIZER,
+    COMPACTED_TRANSACTIONS,
+    FULL_DISK,
+    MISTAKES,
+    OPERATOR,
+    RANDOM_TURNS,
+)
+from .faults.mistakes import KINDS as MISTAKE_KINDS
 from .storm import AUDITED_SEEDS, SEEDS, failure, shrunk
 from .storms.aimed_storm import AimedStorm
 from .storms.consumer_storm import ConsumerStorm
@@ -296,6 +309,47 @@ def test_long_lives_with_damaged_files_violate_no_invariant(first, seed):
 def test_transactions_on_a_compacted_topic_under_an_authorizer_violate_no_invariant():
     storm = RecordStorm(1, nodes=3, clients=("transactions", "group"))
     assert failure(replace(storm, features=(*storm.possible_features, RANDOM_TURNS))) is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mistake", MISTAKE_KINDS)
+def test_a_mistake_in_an_old_cluster_with_an_operator_violates_no_invariant(mistake):
+    faults, features = (Fault(4.0, mistake, 2.0, 1),), (AGE, OPERATOR, MISTAKES)
+    storm, counts = RecordStorm(1, faults, 3, ("transactions",), features=features), Counter()
+    assert failure(storm, counts=counts) is None
+    assert counts[f"fault: {mistake}", ""]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", [ConsumerStorm, ShareStorm, StreamsStorm])
+def test_groups_in_an_old_cluster_with_an_operator_and_mistakes_violate_no_invariant(kind):
+    assert failure(kind(1, features=(AGE, OPERATOR, MISTAKES))) is None
+
+
+async def pretend_to_reset(groups):
+    await groups._offset.change(1, do_nothing())
+
+
+async def do_nothing(*_):
+    await trio.lowlevel.checkpoint()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("feature", "owner", "name", "broken", "what"),
+    [
+        (AGE, Maintenance, "_expire_producers", do_nothing, "after a week, node1 knows producers"),
+        (OPERATOR, Partition, "reconfigure", lambda *_: None, "operated-0"),
+        (OPERATOR, Groups, "_reset", pretend_to_reset, "the offset of the group operated is None"),
+    ],
+    ids=["a producer stays", "a config is ignored", "an offset is not stored"],
+)
+def test_an_expiry_or_a_change_that_has_no_effect_is_a_violation(
+    feature, owner, name, broken, what, monkeypatch
+):
+    monkeypatch.setattr(owner, name, broken)
+    storm = RecordStorm(1, (Fault(60.0, "reset", 0.0),), clients=(), features=(feature,))
+    assert what in str(failure(storm))
 
 
 @pytest.mark.slow

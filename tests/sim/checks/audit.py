@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from .model import Counts
 
 KINDS = ("ordinary", "retention", "compacted", "internal", "")  # "" is for no topic
+EVENTS = ("fault:", "limit:", "operator:", "removal:")  # are listed after the invariants
 Expected = frozenset[tuple[str, str]]
 
 
@@ -51,9 +52,23 @@ OF_RECORDS = expected(
     kinds=("ordinary",),
 ) | expected("a created topic is listed")
 OF_AUTHORIZER = expected("a broker needs only ClusterAction")
-OF_FEATURES = expected("idle offsets, producers and transactional ids expire") | expected(
-    "a committed record is removed only for a reason", kinds=("internal",)
-)
+OF_FEATURES = expected(
+    "idle offsets, producers and transactional ids expire",
+    "a broker reports the operator's changes",
+    "operator: adds a partition",
+    "operator: changes a topic's config",
+    "operator: creates a deleted topic again",
+    "operator: deletes a group",
+    "operator: looks up an offset by time",
+    "operator: reads a group's offset",
+    "removal: a cancelled move's copy is deleted",
+    "removal: a deleted topic's log is deleted",
+    "removal: a move replaces the log",
+    "removal: compaction replaces segments",
+    "removal: deleted files are removed after the delay",
+    "removal: retention deletes a segment",
+    "removal: the metadata before a snapshot are deleted",
+) | expected("a committed record is removed only for a reason", kinds=("internal",))
 OF_TRANSACTIONS = expected(
     "a new producer gets a higher epoch",
     "a fenced producer is refused",
@@ -78,7 +93,7 @@ def uncompared(wanted: Expected, counts: Counts) -> str:
 
 def table(counts: Counts) -> str:
     """Return the counts as text, with a row for each invariant and a column for each kind."""
-    names = sorted({name for name, _ in counts}, key=lambda name: (":" in name[:6], name))
+    names = sorted({name for name, _ in counts}, key=lambda name: (name.startswith(EVENTS), name))
     width = max(map(len, names), default=0)
     rows = [("", *(kind or "no topic" for kind in KINDS))]
     rows += [(name, *(counts.get((name, kind), "") for kind in KINDS)) for name in names]

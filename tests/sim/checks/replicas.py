@@ -24,8 +24,8 @@ from .history import History
 from .losses import Cause, forget_losses, note_fault, note_start, note_warning
 from .model import Model, Violation
 from .quorum import LOG as METADATA_LOG
-from .removals import place_of
-from .stored import SEGMENT, SWAPPED
+from .removals import PLACES, PREFIX, place_of
+from .stored import CLEANED, SEGMENT, SWAPPED
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -57,6 +57,7 @@ class Replicas(Observer):
         self.on_truncation: Callable[[History, Replica], None] | None = None
         self.metadata_offset = -1  # of the newest metadata so far
         self.unregistered: list[Node] = []  # the nodes that the newest metadata lack
+        self.on_swap: Callable[[History, Replica], None] | None = None  # of a compacted segment
         self._cluster = cluster
         self._model = model or Model(str)
         self._by_name: dict[tuple[int, str], tuple[History, Replica]] = {}
@@ -70,6 +71,8 @@ class Replicas(Observer):
         logger.addHandler(handler)
         for node in self._cluster.nodes:
             node.observe(self)
+        for place in PLACES:  # one that is never reached has a line too
+            self._model.count(PREFIX + place, times=0)
         try:
             for looks in count():
                 self.look()
@@ -206,6 +209,8 @@ class Replicas(Observer):
                     replica.recovers_from = replica.files.invalid_from
             elif operation == "truncate" and name.endswith(SEGMENT) and self.on_truncation:
                 self.on_truncation(history, replica)
+            elif operation == "rename" and name.endswith(CLEANED) and self.on_swap:
+                self.on_swap(history, replica)
         elif replica.partition is not None:  # it may have truncated since the last look
             replica.epochs.forget_from(replica.partition.log_end_offset)
         replica.is_changed = True

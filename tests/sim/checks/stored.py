@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from tests.sim.simulator.cluster import Node
 
 SEGMENT = ".log"
+CLEANED = ".log.cleaned"  # while compaction writes it
 SWAPPED = ".log.swap"  # complete and synced: a start puts it in place
 # Of a record batch: base offset, length of what follows, offset of the last record from the first.
 BATCH = Struct(">qi11xi")

@@ -59,11 +59,15 @@ LATE_S = 4.0  # for which its last responses may be on a slow link
 WAIT_S = 10.0  # for the state that a mistake needs, without which it is not made
 
 
+def kinds_with(voter_count: int) -> list[str]:
+    """Return the mistakes that can be made in a cluster with so many voters."""
+    return [each for each in KINDS if voter_count == 1 or each not in WITH_ONE_VOTER]
+
+
 def mistakes_of(seed: int, last_s: float, brokers: list[int], voter_count: int) -> Iterator[Fault]:
     """Yield a seed's mistakes, which begin within `last_s`. `brokers` are no voters."""
     rng = Random(f"{seed} mistakes")
-    kinds = [each for each in KINDS if voter_count == 1 or each not in WITH_ONE_VOTER]
-    kinds.append(REMOVED_LOG)  # twice, because it matters only after certain changes
+    kinds = [*kinds_with(voter_count), REMOVED_LOG]  # which matters only after certain changes
     for _ in range(rng.randint(1, 3)):
         at_s, for_s = rng.uniform(last_s / 4, last_s), rng.uniform(0.5, 4)
         yield Fault(round(at_s, 3), rng.choice(kinds), round(for_s, 3), rng.choice(brokers))

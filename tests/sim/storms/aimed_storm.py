@@ -52,7 +52,12 @@ class AimedStorm(RecordStorm):
 
     @property
     def comparisons(self) -> Expected:
-        wanted = audit.OF_RECORDS | audit.OF_TRANSACTIONS | audit.OF_AUTHORIZER | audit.OF_FEATURES
+        wanted = (
+            audit.OF_RECORDS
+            | audit.OF_TRANSACTIONS
+            | audit.OF_AUTHORIZER
+            | self.comparisons_of_features
+        )
         return wanted | audit.of_replicas("ordinary", "internal")
 
     @property

@@ -116,7 +116,7 @@ class GroupStorm(RecordStorm):
     def comparisons(self) -> Expected:
         return (
             audit.OF_RECORDS
-            | audit.OF_FEATURES
+            | self.comparisons_of_features
             | audit.of_replicas("ordinary", "retention", "internal")
             | audit.expected("the log start moves only for a reason", kinds=("retention",))
             | audit.expected("groups go on without a silent node", *self.OF_GROUPS)

@@ -9,6 +9,7 @@ go on while the others are down.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -63,6 +64,8 @@ FULL_S_MAX = 10.0
 ROOM_BYTES_MAX = 2000  # that a full disk has left at first
 # For how many seconds a fault waits for each moment. Truncations are rare.
 MOMENTS = {"rejoining": 8.0, "truncating": 40.0, "in the ELR": 8.0}
+SWAPPING = "swapping in a compacted segment"  # a further moment, of aged clusters
+SWAP_WAIT_S = 8.0
 
 
 def long_faults_of(seed: int) -> Iterator[Fault]:
@@ -93,13 +96,22 @@ def full_disks_of(seed: int) -> Iterator[Fault]:
         yield Fault(round(at_s, 3), "full disk", round(for_s, 3), node)
 
 
+def crashes_in_swaps_of(seed: int) -> Iterator[Fault]:
+    """Yield crashes at the end of a compaction, which an aged cluster has every few seconds."""
+    rng = Random(f"{seed} swaps")
+    for _ in range(2):
+        kind = f"{rng.choice(('kill', 'power'))} when {SWAPPING}"
+        yield Fault(round(rng.uniform(WARM_UP_S, LIFE_S), 3), kind, 0.0)
+
+
 @dataclass(frozen=True)
 class LongStorm(AimedStorm):
     clients: tuple[str, ...] = ()
 
     def _own_faults(self) -> tuple[Fault, ...]:
         full_disks = full_disks_of(self.seed) if FULL_DISK in self.features else ()
-        return (*long_faults_of(self.seed), *full_disks, *self.faults_of_features(LIFE_S))
+        swaps = crashes_in_swaps_of(self.seed) if AGE in self.features else ()
+        return (*long_faults_of(self.seed), *full_disks, *swaps, *self.faults_of_features(LIFE_S))
 
     @property
     def possible_features(self) -> tuple[str, ...]:
@@ -116,7 +128,7 @@ class LongStorm(AimedStorm):
             "a replica that has lost its end leads only as the last resort",
             kinds=kinds,
         )
-        wanted |= audit.OF_FEATURES
+        wanted |= self.comparisons_of_features
         wanted |= audit.OF_AUTHORIZER | audit.expected(
             "the ISR agrees on what read_committed sees",
             "a read_committed fetch gets no aborted record, and skips no other",
@@ -248,13 +260,15 @@ class _Life:
         self._replicas = replicas
         self._model = model
         self.damages = Damages(replicas, model)
-        self._truncated: list[tuple[History, Replica]] = []
-        self._has_truncated = trio.Event()
-        replicas.on_truncation = self._note_truncation
+        # Some moments are too short to poll for.
+        self._last_at: dict[str, list[tuple[History, Replica]]] = {}
+        self._has_come = {"truncating": trio.Event(), SWAPPING: trio.Event()}
+        replicas.on_truncation = partial(self._note_moment, "truncating")
+        replicas.on_swap = partial(self._note_moment, SWAPPING)
 
-    def _note_truncation(self, history: History, replica: Replica) -> None:
-        self._truncated = [(history, replica)]
-        self._cluster.here.call(self._has_truncated.set)
+    def _note_moment(self, moment: str, history: History, replica: Replica) -> None:
+        self._last_at[moment] = [(history, replica)]
+        self._cluster.here.call(self._has_come[moment].set)
 
     async def undergo(self, fault: Fault) -> None:
         """Inject a fault at its time or moment, and return when it is over."""
@@ -264,7 +278,8 @@ class _Life:
         kind, _, damage = kind.partition(" with ")
         node = self._cluster.node(fault.node)
         if moment:
-            with trio.move_on_after(max(0, min(MOMENTS[moment], LIFE_S - fault.at_s))) as waiting:
+            wait_s = SWAP_WAIT_S if moment == SWAPPING else MOMENTS[moment]
+            with trio.move_on_after(max(0, min(wait_s, LIFE_S - fault.at_s))) as waiting:
                 history, replica = rng.choice(await self._next(moment))
             if waiting.cancelled_caught:
                 return
@@ -298,11 +313,11 @@ class _Life:
 
     async def _next(self, moment: str) -> list[tuple[History, Replica]]:
         """Wait until some replicas are in this state, and return them."""
-        if moment == "truncating":
-            if self._has_truncated.is_set():
-                self._has_truncated = trio.Event()
-            await self._has_truncated.wait()
-            return self._truncated
+        if moment in self._has_come:
+            if self._has_come[moment].is_set():
+                self._has_come[moment] = trio.Event()
+            await self._has_come[moment].wait()
+            return self._last_at[moment]
         while True:
             found = [
                 (history, replica)

@@ -7,7 +7,7 @@ Testing", 2012).
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -49,7 +49,7 @@ from tests.sim.faults.drawn import (
 )
 from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS, MISTAKES, OPERATOR
 from tests.sim.faults.mistakes import KINDS as MISTAKE_KINDS
-from tests.sim.faults.mistakes import Mistakes, mistakes_of
+from tests.sim.faults.mistakes import Mistakes, kinds_with, mistakes_of
 from tests.sim.simulator.cluster import DATA, MORE_DATA
 from tests.sim.simulator.voters import initial_voters
 from tests.sim.storm import Storm
@@ -132,6 +132,16 @@ class RecordStorm(Storm):
             return tuple(range(1, self.nodes + 1))
         return tuple(range(1, VOTERS + 1)) if self.nodes > VOTERS else (self.nodes,)
 
+    @property
+    def comparisons_of_features(self) -> Expected:
+        wanted = audit.OF_FEATURES
+        if "group.version" in RELEASES[self.release].features:
+            wanted |= audit.expected("operator: converts a group's protocol")
+        if self.nodes > 1:
+            voters = replace(self, features=(MISTAKES,)).voters
+            wanted |= audit.expected(*(f"fault: {each}" for each in kinds_with(len(voters))))
+        return wanted
+
     def prepare(self, node: Node) -> None:
         if MISTAKES in self.features:
             node.format(initial_voters(node, self.voters))
@@ -146,7 +156,7 @@ class RecordStorm(Storm):
     def comparisons(self) -> Expected:
         kinds = ("ordinary", "compacted", "internal")
         wanted = audit.OF_RECORDS | audit.OF_TRANSACTIONS | audit.of_leaders(*kinds)
-        wanted |= audit.OF_FEATURES | audit.expected(
+        wanted |= self.comparisons_of_features | audit.expected(
             "a committed record is removed only for a reason",
             "a table has its last values",
             "the ISR agrees on what read_committed sees",

@@ -6,15 +6,20 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import Struct
 from tests.sim.checks.model import Violation
 from tests.sim.clients.common import TryAgain, call
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable
+    from collections.abc import Awaitable, Iterator
 
     from tests.sim.clients.common import Context
     from tests.sim.simulator.broker import Caller
+
+
+class Refused(TryAgain):
+    """A request has had no effect, and will have none."""
 
 
 class Fact:
@@ -28,7 +33,11 @@ class Fact:
     async def change(self, value: object, request: Awaitable[object]) -> None:
         """Wait for a request that sets the value, and raises an error unless it has done so."""
         self._in_doubt.append(value)
-        await request
+        try:
+            await request
+        except Refused:
+            self._in_doubt.pop()
+            raise
         self._in_doubt.pop()
         self.acknowledged = value
 
@@ -46,8 +55,8 @@ class Fact:
 async def demand(node: Caller, request: Any, version: int | None = None) -> Any:
     """Return a response in which no part has an error. Raises one of MAY_PASS."""
     response = await call(node, request, version)
-    if _has_error(response):
-        raise TryAgain
+    if codes := [ErrorCode(each) for each in _codes(response) if each]:
+        raise TryAgain if any(each.retriable for each in codes) else Refused
     return response
 
 
@@ -61,10 +70,11 @@ async def demand_of_any(context: Context, request: Any) -> Any:
     return response
 
 
-def _has_error(part: object) -> bool:
+def _codes(part: object) -> Iterator[int]:
+    """Yield all error codes within a response."""
     if isinstance(part, list):
-        return any(map(_has_error, part))
-    return isinstance(part, Struct) and any(
-        getattr(part, name) if name == "error_code" else _has_error(getattr(part, name))
-        for name in part.__slots__
-    )
+        for each in part:
+            yield from _codes(each)
+    elif isinstance(part, Struct):
+        yield getattr(part, "error_code", 0)
+        yield from _codes([getattr(part, name) for name in part.__slots__])

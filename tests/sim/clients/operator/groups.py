@@ -48,18 +48,22 @@ class Groups:
         async with self._context.coordinator(group) as coordinator:
             return await demand(coordinator, request, version)
 
+    async def _set(self, offset: int | None, request: Any, version: int | None = None) -> None:
+        async with self._context.coordinator(GROUP) as coordinator:
+            await self._offset.change(offset, demand(coordinator, request, version))
+
     async def _reset(self) -> None:
         offset = next(self._numbers)
         request = request_for.commit(GROUP, TOPIC, {0: offset})
-        await self._offset.change(offset, self._demand(GROUP, request, 9))
+        await self._set(offset, request, 9)
 
     async def _delete_offset(self) -> None:
         request = request_for.delete_offsets(GROUP, {TOPIC: [0]})
-        await self._offset.change(None, self._demand(GROUP, request))
+        await self._set(None, request)
 
     async def _delete(self) -> None:
         request = DeleteGroupsRequest(groups_names=[GROUP])
-        await self._offset.change(None, self._demand(GROUP, request))
+        await self._set(None, request)
 
     async def _read(self) -> None:
         async with self._context.client() as client:

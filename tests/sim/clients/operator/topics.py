@@ -24,6 +24,7 @@ from .facts import Fact, demand, demand_of_any
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.broker.partitions.partition import Partition
     from kbroker.client.cluster import Cluster
     from tests.sim.checks.replicas import Replicas
     from tests.sim.clients.common import Context
@@ -33,6 +34,7 @@ TOPIC = "operated"
 RENEWED = "renewed"  # is deleted and created again
 PARTITIONS_MAX = 3
 REPLICAS = 2
+CANCELLED_SHARE = 0.2  # of the requests to move a log
 
 
 class Topics:
@@ -58,6 +60,7 @@ class Topics:
             "elects the preferred leaders": self._elect,
             "creates a deleted topic again": self._renew,
             "moves a log to another directory": self._move_log,
+            "deletes records": self._delete_records,
             "looks up an offset by time": self._look_up_time,
         }
 
@@ -69,12 +72,13 @@ class Topics:
         await self._create(TOPIC, configs)
         known.request(RENEWED, self._adapted({}))
         await self._create(RENEWED, self._adapted({}))
-        rate = {MOVE_RATE: self._rng.choice(("500", "5000", "1000000"))}  # a slow move meets faults
+        rate = {MOVE_RATE: self._rng.choice(("20", "100", "1000000"))}  # a slow move meets faults
         await demand_of_any(context, request_for.set_configs(ResourceType.BROKER, "", rate))
         return configs["cleanup.policy"]
 
     async def _create(self, topic: str, configs: dict[str, str]) -> None:
-        count = min(REPLICAS, len(self._context.cluster.nodes))
+        nodes = len(self._context.cluster.nodes)
+        count = nodes if topic == RENEWED else min(REPLICAS, nodes)  # also on those that are down
         request = request_for.create_topic(topic, 1, count, configs=configs, timeout_ms=5000)
         await demand_of_any(self._context, request)
 
@@ -124,17 +128,33 @@ class Topics:
             await demand(node, request_for.produce(RENEWED, batch), 12)
 
     async def _move_log(self) -> None:
-        """Move a replica of any topic. Naming the directory that has it cancels a move."""
+        """Move a broker's replicas of the operator's topics, and one other."""
         node = self._rng.choice(self._context.cluster.nodes)
-        wheres = [(each.topic, each.index) for each in node.partitions if each.log.size]
-        if not wheres:
+        partitions = [each for each in node.partitions if each.log.size]
+        if not partitions:
             raise TryAgain
-        topic, index = self._rng.choice(wheres)
-        moved = [log_dirs.AlterReplicaLogDirTopic(name=topic, partitions=[index])]
+        other = self._rng.choice(partitions)
         async with self._context.caller(node.name, PORT) as caller:
-            for path in self._rng.sample(node.log_dirs, self._rng.randint(1, len(node.log_dirs))):
-                target = log_dirs.AlterReplicaLogDir(path=reported_path(path), topics=moved)
-                await demand(caller, log_dirs.AlterReplicaLogDirsRequest(dirs=[target]))
+            for each in partitions:
+                if each is other or each.topic in (TOPIC, RENEWED):
+                    await demand(caller, self._move_of(each, node))
+
+    def _move_of(self, partition: Partition, node: Node) -> log_dirs.AlterReplicaLogDirsRequest:
+        """Build a request for the other directory, or one for its own, which cancels a move."""
+        path = partition.log.directory.log_dir
+        if self._rng.random() > CANCELLED_SHARE:
+            path = next((each for each in node.log_dirs if each != path), path)
+        moved = log_dirs.AlterReplicaLogDirTopic(name=partition.topic, partitions=[partition.index])
+        target = log_dirs.AlterReplicaLogDir(path=reported_path(path), topics=[moved])
+        return log_dirs.AlterReplicaLogDirsRequest(dirs=[target])
+
+    async def _delete_records(self) -> None:
+        """Delete most records, and so overtake slow followers and moves."""
+        where, history = (TOPIC, 0), self._replicas.history_of((TOPIC, 0))
+        offset = max(history.start_offset, history.end_offset - self._rng.randrange(10))
+        self._context.model.may_delete(where, offset)
+        async with self._context.leader(where) as leader:
+            await demand(leader, request_for.delete_records(TOPIC, offset, timeout_ms=1000))
 
     async def _look_up_time(self) -> None:
         """Check that a search by timestamp passes over no committed record."""
