@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import trio
 
 from kbroker.broker.apis import APIS
+from kbroker.client.admin.groups import subscribed_topics
 from kbroker.client.records.reading import END, Isolation
 from kbroker.wire.errors import ErrorCode
 
@@ -60,26 +61,37 @@ class Activity:
         self.writes: dict[tuple[Partition, int], Entry] = {}  # by the offset of their batch
         self.fetches: dict[Partition, dict[str, Fetches]] = defaultdict(dict)
         self.changed_s: dict[str, float] = defaultdict(float)  # by group, also before the test
+        self.own_groups: set[str] = set()  # that the test or one of its new connections has changed
+        self.subscriptions: dict[str, set[str]] = defaultdict(set)  # by group, of all its joins
         self.commits: dict[str, dict[Partition, int]] = defaultdict(dict)
         self.leaves: dict[str, Entry] = {}  # the last of each group
         self.heard_s: dict[str, float] = {}  # by member id; infinite while a request waits
         self.skips: dict[tuple[str, Partition], Skip] = {}  # by the connection that fetches
         self.resolved = _resolved(entries)
         self._asked: dict[str | None, set[str]] = defaultdict(set)  # topics, by client
+        self._opened_s: dict[tuple[int, str], float] = {}  # by node and connection
         self._positions: dict[tuple[str, Partition], int] = {}
         self._starting: dict[tuple[str | None, Partition], Skip] = {}  # by client, until it fetches
         for entry in entries:
             self._add(entry)
         for event in events:
-            self._use(event.time_s, [event.topic], event.group)
+            self._use(event.time_s, [event.topic])
+            self._change(event.group, event.time_s, event.time_s)
         for time_s, where, offset in writes:
             self._write(time_s, where, offset)
+        if not self.first_offsets:  # then nothing tells the test's consumers from the others
+            self._use(inf, [topic for topic, _ in self.fetches])
+            self.own_groups = {g for g, time_s in self.changed_s.items() if time_s >= self.began_s}
 
-    def _use(self, time_s: float, topics: list[str | None], group: str | None = None) -> None:
+    def _use(self, time_s: float, topics: list[str | None]) -> None:
         for each in topics if time_s >= self.began_s else ():
             self.topics.setdefault(each, inf)
+
+    def _change(self, group: str | None, time_s: float, opened_s: float) -> None:
         if group is not None:
             self.changed_s[group] = max(time_s, self.changed_s[group])
+            if opened_s >= self.began_s:
+                self.own_groups.add(group)
 
     def _write(self, time_s: float, where: Partition, offset: int) -> None:
         if time_s >= self.began_s:
@@ -88,19 +100,21 @@ class Activity:
 
     def _add(self, entry: Entry) -> None:
         body, time_s = entry.body, entry.time_s
-        group = body.get("group_id")
+        # A consumer that has connected before the test may still be busy with an earlier one.
+        opened_s = self._opened_s.setdefault((entry.node, entry.connection_id), time_s)
+        group, is_change = body.get("group_id"), bool(entry.errors)
         # Consumers that run all the time fetch, commit and ask for metadata in every test.
         asked, named = self._asked[entry.client_id], entry.named("topic")
         new = (each for each in named if entry.errors or each not in asked)
-        self._use(time_s, [*new], group if entry.errors else None)
+        self._use(time_s, [*new])
         asked.update(named)
         if body.get("member_id") and "transactional_id" not in body:
             self.heard_s[body["member_id"]] = entry.ended_s or inf
         if entry.api == "LeaveGroup" or body.get("member_epoch", 0) < 0:
-            self.leaves[body["group_id"]] = entry
-            self._use(time_s, [], group)
+            self.leaves[body["group_id"]], is_change = entry, True
         elif entry.api == "JoinGroup" or body.get("member_epoch") == 0:
-            self._use(time_s, [], group)
+            self.subscriptions[body["group_id"]].update(subscription(entry, body))
+            is_change = True
         match entry.api:
             case "Produce":
                 # Without a response, the offsets are not known, and so no record counts as earlier.
@@ -110,15 +124,16 @@ class Activity:
                     self._write(time_s, (topic, index), offset)
                     self.writes[(topic, index), offset] = entry
             case "Fetch" | "ShareFetch":
-                self._fetch(entry, body)
+                self._fetch(entry, body, opened_s)
             case "OffsetCommit" | "TxnOffsetCommit":
                 for topic, index, part in served(entry, body):
                     commits = self.commits[body["group_id"]]
                     if commits.get((topic, index)) != part["committed_offset"]:
-                        commits[topic, index] = part["committed_offset"]
-                        self._use(time_s, [], group)
+                        commits[topic, index], is_change = part["committed_offset"], True
             case "OffsetFetch" | "ListOffsets":
                 self._look_up(entry, body)
+        if is_change:
+            self._change(group, time_s, opened_s)
 
     def _look_up(self, entry: Entry, body: Fields) -> None:
         for topic, index, offset, _, _ in entry.results:
@@ -132,7 +147,7 @@ class Activity:
                 if asked.get(key[1]) == END:
                     self._starting[key] = self._starting[key]._replace(offset=offset, lookup=entry)
 
-    def _fetch(self, entry: Entry, body: Fields) -> None:
+    def _fetch(self, entry: Entry, body: Fields, opened_s: float) -> None:
         connection = entry.connection_id
         for topic, index, part in partitions(entry, body["topics"] if entry.api == "Fetch" else []):
             key = connection, (topic, index)
@@ -145,7 +160,7 @@ class Activity:
                 del self.skips[key]
         for topic, index, _, _, amount in entry.results if entry.ended_s >= self.began_s else ():
             if amount:
-                self._use(entry.ended_s, [topic])
+                self._use(opened_s, [topic])
                 new = Fetches(Isolation(body.get("isolation_level") == 1))
                 fetches = self.fetches[topic, index].setdefault(entry.client_id or "a client", new)
                 if (offset := self._positions.get((connection, (topic, index)))) is not None:
@@ -195,6 +210,10 @@ def blamed(entry: Entry) -> dict[str, list[str]]:
 
 def rules_text(entry: Entry) -> str:
     return "".join(f" (fault rule {each})" for each in entry.faults)
+
+
+def subscription(entry: Entry, body: Fields) -> list[str]:
+    return [*map(str, body.get("subscribed_topic_names") or subscribed_topics(entry.embedded))]
 
 
 def leave_reason(body: Fields) -> str:

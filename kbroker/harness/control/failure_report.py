@@ -155,4 +155,6 @@ def _hints(hub: Hub, test: Activity, check_option: str) -> list[str]:
         )
     if check_option and not hub.modes.check:
         lines.append(f"To have the clients checked for mistakes, run again with {check_option}.")
+    if hub.modes.check and test.is_shared:
+        lines.append("The checker's findings may also come from earlier tests.")
     return lines

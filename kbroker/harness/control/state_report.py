@@ -28,7 +28,7 @@ from .record_texts import decode_fields, record_text
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.client.admin.groups import GroupDescription
+    from kbroker.client.admin.groups import GroupDescription, GroupMember
     from kbroker.client.cluster import Cluster, Topic, TopicPartition
     from kbroker.client.records.reading import ConsumedRecord
 
@@ -168,13 +168,16 @@ class State:
         used: list[GroupDescription] = []
         idle: list[GroupDescription] = []
         for listing in sorted(listed, key=lambda each: -test.changed_s[each.group_id]):
-            is_used = test.changed_s[listing.group_id] >= test.began_s
+            name = listing.group_id
+            has_changed = test.changed_s[name] >= test.began_s
             # A group that has lost its members matters if nobody else fetches what it used to.
-            is_missed = len(idle) < FEW_MAX and unfetched & test.commits[listing.group_id].keys()
-            is_wanted = is_used or is_missed or listing.state not in WITHOUT_MEMBERS
+            is_missed = len(idle) < FEW_MAX and unfetched & test.commits[name].keys()
+            is_wanted = has_changed or is_missed or listing.state not in WITHOUT_MEMBERS
             if is_wanted and len(used) + len(idle) < 2 * LINES_MAX:
                 group = await describe_group(cluster, listing)
-                is_used |= bool(group.members and written.intersection(group.all_topics))
+                is_reader = written & {*group.all_topics, *test.subscriptions[name]}
+                is_own = name in test.own_groups or not test.is_shared
+                is_used = is_own or (is_reader and (group.members or has_changed))
                 (used if is_used else idle).append(group)
         used, idle = used[:LINES_MAX], idle[:LINES_MAX]
         lines = []
@@ -187,14 +190,15 @@ class State:
         ]
         if more := len(listed) - len(used) - len(idle):
             lines += [] if test.is_shared else [f"and {count_text(more, 'more group')}"]
-            others += [count_text(more, "other group")] if test.is_shared else []
-        return lines + titled("Groups that were idle in this test:", others)
+            others += [f"{more} not listed"] if test.is_shared else []
+        return lines + titled("Other groups:", others)
 
     def _heading(self, group: GroupDescription, gone: set[str]) -> str:
         text = f"{group.group_id}: {group.state}, {count_text(len(group.members), 'member')}"
-        if absent := sum(bool(self._absence(each.member_id, gone)) for each in group.members):
+        if absent := sum(bool(self._absence(each, gone)) for each in group.members):
             return f"{text} ({absent} gone or silent)"
-        if not group.members and (leave := self._test.leaves.get(group.group_id)):
+        leave = self._test.leaves.get(group.group_id)
+        if leave and (not group.members or leave.time_s >= self._test.began_s):
             reason = leave_reason(leave.body)
             return f"{text} (one left {self._ago(leave.time_s)}{reason and f': {reason}'})"
         return text
@@ -202,21 +206,23 @@ class State:
     def _members(self, group: GroupDescription, gone: set[str]) -> Iterator[str]:
         for member in group.members[:LINES_MAX]:
             assigned = ", ".join(f"{topic}-{index}" for topic, index in member.partitions)
-            absence = self._absence(member.member_id, gone)
+            absence = self._absence(member, gone)
             yield f"{member.client_id}: {assigned or 'no partitions'}{absence and f' ({absence})'}"
 
-    def _absence(self, member_id: str, gone: set[str]) -> str:
-        now_s = time.time()
-        heard_s = self._test.heard_s.get(member_id, now_s)
-        last = f"; its last request was {self._ago(heard_s)}" if heard_s < now_s else ""
-        if member_id in gone:
+    def _absence(self, member: GroupMember, gone: set[str]) -> str:
+        test, now_s = self._test, time.time()
+        heard_s = test.heard_s.get(member.member_id, now_s)
+        # Heartbeats are seconds apart, so a record of this test may have ended the member.
+        has_fetched = any(member.client_id in each for each in test.fetches.values())
+        ago = self._ago(heard_s, is_of_test=has_fetched)
+        last = f"; the coordinator last heard from it {ago}" if heard_s < now_s else ""
+        if member.member_id in gone:
             return f"gone without leaving the group{last}"
         return f"silent{last}" if now_s - heard_s > SILENCE_MIN_S and self._is_complete else ""
 
-    def _ago(self, time_s: float) -> str:
-        return f"{time.time() - time_s:.1f} s ago" + ", before this test" * (
-            time_s < self._test.began_s
-        )
+    def _ago(self, time_s: float, *, is_of_test: bool = False) -> str:
+        is_earlier = time_s < self._test.began_s and not is_of_test
+        return f"{time.time() - time_s:.1f} s ago" + ", before this test" * is_earlier
 
     async def _lag(self, group: GroupDescription) -> str:
         """Count the records that a group has yet to commit, and those that it has skipped."""

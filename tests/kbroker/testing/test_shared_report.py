@@ -105,8 +105,8 @@ def test_the_last_of_many_tests_gets_its_own_records_group_and_errors(kafka, mon
         "    fetched by kbroker, including records from before this test",
         "  not used in this test: other",
         "Group own: Empty, 0 members, lag 1",
-        "Groups that were idle in this test:",
-        "  24 other groups",
+        "Other groups:",
+        "  24 not listed",
         "To have the clients checked for mistakes, run again with KBROKER_TEST_CHECK=true.",
     ]
 
@@ -138,14 +138,55 @@ def test_nothing_is_called_unfetched_or_earlier_if_the_journal_lacks_requests(mo
     assert "The journal has dropped older requests" in text
 
 
-def test_a_member_that_has_disconnected_is_called_gone(kafka):
+def test_a_consumer_that_is_still_busy_with_an_earlier_test_is_only_listed(kafka, monkeypatch):
+    kafka.produce("other", ["old"])
+    with closing(Consumer(Clients(kafka).consumer_config("busy"))) as consumer:
+        consumer.subscribe(["other"])
+        first = consumer.poll(TIMEOUT_S)
+        begin_test(monkeypatch)
+        consumer.seek(TopicPartition("other", 0, first.offset()))
+        assert consumer.poll(TIMEOUT_S).value() == b"old"
+        consumer.commit(offsets=[TopicPartition("other", 0, 7)], asynchronous=False)
+        assert line(kafka, "Group busy")  # until the test writes, nothing tells what it is about
+        assert line(kafka, "fetched by").endswith("including records from before this test")
+        kafka.produce("t", ["new"])
+        lines = report(kafka)
+    assert lines[3:5] == ["  not used in this test: other", "Other groups:"]
+    assert lines[5].startswith("  busy: Stable, 1 member")
+
+
+def test_a_member_that_has_left_during_the_test_is_named_also_after_its_return(kafka, monkeypatch):
+    settings = Clients(kafka).consumer_config("g", enable_auto_commit=False)
+    with closing(Consumer(settings)) as consumer:
+        consumer.subscribe(["t"])
+        waiting.until(lambda: consumer.poll(0.01) or consumer.assignment())
+        begin_test(monkeypatch)
+        kafka.produce("t", ["a"])
+        consumer.unsubscribe()
+        waiting.until(lambda: not consumer.poll(0.01) and kafka.requests(api="LeaveGroup"))
+        kafka.wait.group("g", members=0)
+        assert line(kafka, "Group g").startswith("Group g: Empty, 0 members (one left ")
+        consumer.subscribe(["t"])
+        waiting.until(lambda: consumer.poll(0.01) or consumer.assignment())
+        assert line(kafka, "Group g").startswith("Group g: Stable, 1 member (one left ")
+        begin_test(monkeypatch)
+        assert line(kafka, "g: ") == "g: Stable, 1 member, for t"
+
+
+def test_a_member_that_has_disconnected_is_called_gone(kafka, monkeypatch):
     load_coordinator(kafka)
     keys = {"group_id": "g", "protocol_type": "p", "session_timeout_ms": 60_000}
     keys["rebalance_timeout_ms"] = 60_000
     joined = ask(kafka, JoinGroupRequest(**keys, protocols=[JoinGroupRequestProtocol("a")]), 3)
     ask(kafka, SyncGroupRequest(group_id="g", generation_id=1, member_id=joined.member_id), 2)
     waiting.until(lambda: "Stable, 1 member (1 gone or silent)" in line(kafka, "Group g"))
-    assert "(gone without leaving the group; its last request was " in line(kafka, "kbroker:")
+    assert "(gone without leaving the group; the coordinator last heard" in line(kafka, "kbroker:")
+    begin_test(monkeypatch)
+    kafka.produce("t", ["a"])
+    ask(kafka, SyncGroupRequest(group_id="g", generation_id=1, member_id="other"), 2)
+    assert line(kafka, "kbroker:").endswith(" s ago, before this test)")
+    fetch(kafka, 0)  # so a record of this test may have ended it, between two heartbeats
+    assert line(kafka, "kbroker:").endswith(" s ago)")
 
 
 def test_a_connected_member_is_called_silent_only_after_a_while(monkeypatch):
@@ -155,7 +196,7 @@ def test_a_connected_member_is_called_silent_only_after_a_while(monkeypatch):
         monkeypatch.setattr(state_report, "SILENCE_MIN_S", 600)
         assert line(kafka, "rdkafka:") == "rdkafka: t-0"
         monkeypatch.setattr(state_report, "SILENCE_MIN_S", 0)
-        assert line(kafka, "rdkafka:").startswith("rdkafka: t-0 (silent; its last request was ")
+        assert line(kafka, "rdkafka:").startswith("rdkafka: t-0 (silent; the coordinator last ")
 
 
 def test_markers_and_hidden_records_are_no_lag(kafka):
@@ -248,9 +289,11 @@ def test_strict_mode_is_named_only_if_a_topic_was_created_in_this_test(kafka, mo
 
 
 @pytest.mark.kafka(check=True, settings={"kbroker.strict": True})
-def test_the_report_does_not_recommend_what_is_on(kafka):
+def test_the_report_does_not_recommend_what_is_on(kafka, monkeypatch):
     kafka.produce("new", ["a"])
     assert report(kafka)[-1].startswith("  ")
+    begin_test(monkeypatch)
+    assert report(kafka)[-1] == "The checker's findings may also come from earlier tests."
 
 
 @pytest.mark.slow

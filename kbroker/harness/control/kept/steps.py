@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.client.admin.groups import assigned_partitions, subscribed_topics
+from kbroker.client.admin.groups import assigned_partitions
 from kbroker.client.records.reading import BEGINNING, END
 from kbroker.common.security.principal import ANONYMOUS
 from kbroker.harness.control.acknowledgements import VERBS
@@ -18,6 +18,7 @@ from kbroker.harness.control.activity import (
     partitions,
     rules_text,
     served,
+    subscription,
 )
 from kbroker.harness.control.history import brief
 from kbroker.harness.control.journal import EMBEDDED_BYTES_MAX
@@ -325,9 +326,9 @@ def _changes(entry: Entry, body: Fields) -> Iterator[Step]:
 def _membership(entry: Entry, body: Fields) -> Iterator[tuple[str, Hashable]]:
     group, epoch = f"group {body['group_id']}", body.get("member_epoch", 1)
     if entry.api == "JoinGroup" or epoch == 0:
-        topics = body.get("subscribed_topic_names") or subscribed_topics(entry.embedded)
         about = {
-            "subscription": ", ".join(map(str, topics)) or body.get("subscribed_topic_regex"),
+            "subscription": ", ".join(subscription(entry, body))
+            or body.get("subscribed_topic_regex"),
             "instance id": body.get("group_instance_id") or body.get("instance_id"),
             "rebalance timeout in ms": body.get("rebalance_timeout_ms"),
             "reason": body.get("reason"),
