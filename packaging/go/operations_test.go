@@ -192,6 +192,19 @@ func TestATestThatPanicsKeepsItsData(t *testing.T) {
 	contains(t, string(output), "panic: a bug", "orders: 0 records", "-"+t.Name()+"-")
 }
 
+func TestTheReportOfASharedBrokerBeginsWithItsTest(t *testing.T) {
+	t.Parallel()
+	kafka := kbroker.Start(t, kbroker.Topics("orders"))
+	check(kafka.Produce(ctx, "orders", kbroker.Values("a", "b")))
+	time.Sleep(2 * time.Millisecond) // the start is sent in whole milliseconds
+	output := record(t, func(r *recorder) {
+		kafka.ReportOnFailure(r)
+		check(kafka.Produce(ctx, "orders", kbroker.Values("c")))
+		r.failed = true
+	}).output.String()
+	contains(t, output, "orders: 1 record in this test, and 2 from before it")
+}
+
 func TestOnlyAFailedTestLogsTheReportAndEachClosesItsBroker(t *testing.T) {
 	t.Setenv("KBROKER_TEST_KEEP_DIR", t.TempDir())
 	for _, failed := range []bool{false, true} {

@@ -7,6 +7,7 @@ const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
 const { test } = require("node:test");
+const { setTimeout: sleep } = require("node:timers/promises");
 const tls = require("node:tls");
 const {
   BrokerFailed,
@@ -14,6 +15,7 @@ const {
   ControlError,
   InvalidArgument,
   WaitTimeout,
+  reportOnFailure,
   startBroker,
   withBroker,
 } = require("kbroker");
@@ -204,6 +206,21 @@ test("a broker is closed after its test, and after the hooks of that test", asyn
   });
   assert.equal(code, 0);
   await assert.rejects(kafka.status(), /not running/);
+});
+
+test("the report of a shared broker begins with its test, also if that fakes Date", async (t) => {
+  const kafka = await startBroker(t, { topics: ["orders"] });
+  await kafka.produce("orders", ["a", "b"]);
+  await sleep(5); // the start is sent in whole milliseconds
+  t.mock.method(Date, "now", () => 0);
+  const error = new Error("mine");
+  const task = { name: "shares", result: { state: "fail", errors: [error] } };
+  const hooks = [];
+  reportOnFailure({ task, onTestFinished: (hook) => hooks.push(hook) }, kafka);
+  await sleep(5);
+  await kafka.produce("orders", ["c"]);
+  await hooks[0]();
+  assert.match(error.message, /orders: 1 record in this test, and 2 from before it/);
 });
 
 test("withBroker closes the broker, and adds the report to an error", async () => {

@@ -54,6 +54,17 @@ public final class Runs {
         return failures.get(0);
     }
 
+    /** Checks that the second of two tests, which both call {@link #writeAndFail}, gets a report of its own. */
+    public static void assertEachReportBeginsWithItsTest(Class<?> type) {
+        Throwable second = failures(Map.of(), type).get(1);
+        assertSays("orders: 1 record in this test, and 1 from before it", second.getSuppressed()[0]);
+    }
+
+    public static void writeAndFail(KBroker kafka) {
+        kafka.produce("orders", "tea");
+        throw new AssertionError("as planned");
+    }
+
     /** Checks the messages of an error and its causes. */
     public static void assertSays(String expected, Throwable error) {
         var text = new StringBuilder();

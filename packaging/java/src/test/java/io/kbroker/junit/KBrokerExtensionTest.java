@@ -295,6 +295,19 @@ class KBrokerExtensionTest {
         }
     }
 
+    @KBrokerTest(scope = Scope.CLASS)
+    static class FailingTwice {
+        @RepeatedTest(2)
+        void test(KBroker kafka) {
+            Runs.writeAndFail(kafka);
+        }
+    }
+
+    @Test
+    void theReportOfASharedBrokerBeginsWithItsTest() {
+        Runs.assertEachReportBeginsWithItsTest(FailingTwice.class);
+    }
+
     @Test
     void aFailureCarriesOneReportAndKeepsTheData(@TempDir File kept) {
         List<Throwable> failures;

@@ -291,6 +291,24 @@ class EmbeddedKBrokerTest {
         assertSays("1 x CreateTopics", Runs.failure(FailingInAContext.class).getSuppressed()[0]);
     }
 
+    @EmbeddedKBroker(partitions = 1)
+    static class FailingTwice {
+        @RepeatedTest(2)
+        void test(KBroker kafka) {
+            Runs.writeAndFail(kafka);
+        }
+    }
+
+    @SpringJUnitConfig(Empty.class)
+    @DirtiesContext
+    static class FailingTwiceInAContext extends FailingTwice {}
+
+    @Test
+    void theReportOfASharedBrokerBeginsWithItsTest() {
+        Runs.assertEachReportBeginsWithItsTest(FailingTwice.class);
+        Runs.assertEachReportBeginsWithItsTest(FailingTwiceInAContext.class);
+    }
+
     @SpringJUnitConfig(Empty.class)
     @EmbeddedKBroker(partitions = 3)
     @DirtiesContext
