@@ -9,6 +9,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from kbroker.compat.kit import waiting
+from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.harness.control import journal, state_report
 from kbroker.testing import broker
@@ -28,6 +29,7 @@ from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
+from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from kbroker.wire.messages.sync_group import SyncGroupRequest
 from tests.kbroker.harness.control.clients import Clients, ask, send
 from tests.kbroker.testing.inner import Session
@@ -73,6 +75,13 @@ def fetch(kafka, offset):
     ask(kafka, FetchRequest(topics=[FetchTopic(topic="t", partitions=[wanted])]), 12)
 
 
+def write(kafka, content, topic="t"):
+    """Send the bytes of a batch, and return the error code."""
+    data = TopicProduceData(name=topic, partition_data=[PartitionProduceData(records=content)])
+    response = ask(kafka, ProduceRequest(acks=1, timeout_ms=30_000, topic_data=[data]), 9)
+    return response.responses[0].partition_responses[0].error_code
+
+
 def look_up(kafka, topic, *, creates=False):
     topics = [MetadataRequestTopic(name=topic)]
     ask(kafka, MetadataRequest(topics=topics, allow_auto_topic_creation=creates))
@@ -93,6 +102,8 @@ def test_the_last_of_many_tests_gets_its_own_records_group_and_errors(kafka, mon
     for number in range(24):
         commit(kafka, f"a{number}", 1)
     look_up(kafka, "b@d")
+    assert write(kafka, b"no batch" * 10)
+    assert "Refused batches:" in report(kafka)
     begin_test(monkeypatch)
     kafka.produce("t", [{"value": "new", "timestamp": 5}])
     commit(kafka, "a0", 1)  # as a consumer does that commits periodically
@@ -220,6 +231,10 @@ def test_only_errors_that_the_client_has_not_resolved_are_listed(kafka):
         look_up(kafka, name)
     create(kafka, "changelog")
     assert line(kafka, "1 x Metadata").split()[3] == "missing"
+    assert write(kafka, batch(b"lost"), "late")
+    create(kafka, "late")
+    waiting.until(lambda: not write(kafka, batch(b"another"), "late"))
+    assert any("x Produce late" in e and "UNKNOWN_TOPIC" in e for e in report(kafka))
 
 
 def test_the_only_earlier_error_is_the_failed_creation_of_a_topic_in_use(kafka, monkeypatch):

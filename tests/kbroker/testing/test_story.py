@@ -132,13 +132,19 @@ def test_transactions_with_different_outcomes_are_not_folded(fail, monkeypatch):
             producer.produce("t", b"a")
             assert producer.flush(TIMEOUT_S) == 0
             end(TIMEOUT_S)
+        # The next producer aborts the open transaction, so its commit says nothing about that.
+        successor = Producer(kafka.client_settings() | {"transactional.id": "x"})
+        successor.init_transactions(TIMEOUT_S)
+        successor.begin_transaction()
+        successor.produce("t", b"b")
+        successor.commit_transaction(TIMEOUT_S)
         _, rows = fail(kafka)
-        abort(TIMEOUT_S)
-        del producer, commit, abort
+        del producer, successor, commit, abort
     writes = [(e.offset, e.text.split("(")[1].split(")")[0]) for e in rows if e.kind == "write"]
-    assert writes == [(0, "committed"), (2, "aborted"), (4, "committed"), (8, "no end seen")]
+    assert writes[:3] == [(0, "committed"), (2, "aborted"), (4, "committed")]
+    assert writes[3:] == [(8, "no end seen"), (10, "committed")]
     ends = [(each.text.split()[0], each.times) for each in rows if each.kind == "commit"]
-    assert ends == [("committed", 1), ("aborted", 1), ("committed", 2)]
+    assert ends == [("committed", 1), ("aborted", 1), ("committed", 2), ("committed", 1)]
 
 
 def test_the_timeline_marks_the_start_of_the_test_and_drops_earlier_rows_first(
