@@ -20,7 +20,13 @@ if TYPE_CHECKING:
 
 HEADERS_MAX: Final = 8
 HALF_MAX: Final = 60  # a long field is shown as so many characters of its start and of its end
-_BINARY: Final = re.compile(r"[\0-\x08\x0e-\x1f\ufffd]")
+BINARY: Final = re.compile(r"[\0-\x08\x0e-\x1f\ufffd]")
+
+
+def binary_number(field: bytes) -> int | None:
+    """Read 4 or 8 binary bytes as Java writes an int or a long."""
+    is_number = len(field) in (4, 8) and BINARY.search(field.decode(errors="replace"))
+    return int.from_bytes(field, signed=True) if is_number else None
 
 
 async def decode_fields(
@@ -40,9 +46,9 @@ def record_text(record: Record | ConsumedRecord, decoded: dict[bytes, str]) -> s
         if not field:
             return "null" if field is None else "empty"
         text = decoded.get(field) or field.decode(errors="replace")
-        if field not in decoded and _BINARY.search(text):
-            if len(field) in (4, 8):  # as in the console's table of records
-                return f"{int.from_bytes(field, signed=True)} ({field.hex(' ')})"
+        if field not in decoded and BINARY.search(text):
+            if (number := binary_number(field)) is not None:
+                return f"{number} ({field.hex(' ')})"
             text = field.decode(errors="backslashreplace")
         if len(text) <= 2 * HALF_MAX:
             return text

@@ -189,8 +189,9 @@ class State:
             for e in idle
         ]
         if more := len(listed) - len(used) - len(idle):
-            lines += [] if test.is_shared else [f"and {count_text(more, 'more group')}"]
-            others += [f"{more} not listed"] if test.is_shared else []
+            if not test.is_shared:
+                return [*lines, f"and {count_text(more, 'more group')}"]
+            others.append(f"{more} not listed")
         return lines + titled("Other groups:", others)
 
     def _heading(self, group: GroupDescription, gone: set[str]) -> str:

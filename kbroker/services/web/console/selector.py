@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
@@ -10,6 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 import trio
 
 from kbroker.client.records.schema_ids import is_framed
+from kbroker.harness.control.record_texts import BINARY, binary_number
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Iterator, Sequence
@@ -29,7 +29,6 @@ _BATCH_BYTES_INLINE_MAX: Final = 2 << 20
 # So many records are compared before a condition skips a batch, so that the user learns of a
 # misspelled field, or of values that cannot be compared at all.
 SAMPLE_RECORDS: Final = 8
-_BINARY: Final = re.compile(r"[\0-\x08\x0e-\x1f\ufffd]")
 
 
 class Uncompared(NamedTuple):
@@ -53,7 +52,7 @@ class Part(NamedTuple):
 
     @property
     def is_binary(self) -> bool:
-        return self.decoded is None and _BINARY.search(self.text or "") is not None
+        return self.decoded is None and BINARY.search(self.text or "") is not None
 
     @property
     def is_avro(self) -> bool:
@@ -61,10 +60,7 @@ class Part(NamedTuple):
 
     @property
     def number(self) -> int | None:
-        """Read 4 or 8 binary bytes as Java writes an int or a long."""
-        if self.content is None or len(self.content) not in (4, 8) or not self.is_binary:
-            return None
-        return int.from_bytes(self.content, signed=True)
+        return binary_number(self.content) if self.content and self.decoded is None else None
 
     @property
     def size(self) -> int:
