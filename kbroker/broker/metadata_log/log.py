@@ -335,23 +335,22 @@ class MetadataLog:
             if found is not None:
                 known.add(found)
         self._snapshots = sorted(known)
-        sizes = {each: self._disk.size(self._snapshot_path(each)) for each in self._snapshots}
-        total = sum(sizes.values()) + self._log.size
-        while len(self._snapshots) > 1 and self._is_needless(self._snapshots[0], total, now_ms):
+        while len(self._snapshots) > 1 and self._is_needless(self._snapshots[0], now_ms):
             oldest = self._snapshots.pop(0)
             # Advance the log first: a snapshot must stay while the log starts at it.
-            size_before = self._log.size
             increment_log_start_offset(self._log, self._snapshots[0].end_offset)
             for write in self._log_dir.checkpoints.offset_writes():
                 yield partial(run_or_no_room, write)
             with no_room_if_full():
                 delete_old_segments(self._log, now_ms)
             self._disk.unlink(self._snapshot_path(oldest))
-            total -= sizes[oldest] + size_before - self._log.size
         # Only records after the oldest snapshot are useful, regardless of retention.
 
-    def _is_needless(self, snapshot: SnapshotId, total_bytes: int, now_ms: int) -> bool:
+    def _is_needless(self, snapshot: SnapshotId, now_ms: int) -> bool:
         config = self._config
+        # Counted each time, because the log may grow or give way to a snapshot during a cleaning.
+        paths = map(self._snapshot_path, self._snapshots)
+        total_bytes = self._log.size + sum(map(self._disk.size, paths))
         if config.retention_bytes >= 0 and total_bytes > config.retention_bytes:
             return True
         age_ms = now_ms - self._disk.modified_ms(self._snapshot_path(snapshot))

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.broker.metadata_log.format import read_bootstrap
+from kbroker.broker.metadata_log.log import MetadataLogConfig
 from kbroker.broker.metadata_log.snapshots import SnapshotFile, snapshot_name
 from kbroker.common.releases.release import RELEASES
 from kbroker.controller.features import levels_of
@@ -256,6 +257,34 @@ def test_a_fetched_snapshot_becomes_the_latest_only_when_the_log_restarts_at_it(
             40,
         )
     assert machine.log.read_snapshot_raw(SnapshotId(41, 3), 0, 1) is None
+
+
+def test_snapshots_that_are_fetched_while_old_ones_are_deleted_are_cleaned_too(machine):
+    machine.log_config = MetadataLogConfig(retention_bytes=1)
+    source, ids = Machine(), [SnapshotId(offset, 3) for offset in (10, 20, 30, 40)]
+    source.open()
+    for each in ids:
+        freeze(source.disk, each)
+    reopened(machine)
+
+    def fetch(snapshot):
+        arriving = machine.log.receive_snapshot(snapshot)
+        arriving.append(source.disk.read_file(f"{METADATA}/{snapshot_name(snapshot)}"))
+        assert arriving.finish()
+        machine.log.start_over_at(arriving, 1)
+
+    fetch(ids[0])
+    machine.log.append(NewBatch(base_offset=10, epoch=3, values=[b"record"] * 10), 1)
+    freeze(machine.disk, ids[1])
+    cleaning = machine.log.clean(1)
+    next(cleaning)()
+    fetch(ids[2])
+    fetch(ids[3])
+    for blocking in cleaning:
+        blocking()
+    left = [name for name in machine.disk.names(METADATA) if name.endswith(".checkpoint")]
+    assert left == [snapshot_name(ids[3])]
+    assert reopened(machine).start == LogPosition(3, 40)
 
 
 @pytest.mark.parametrize("release", ["4.4", "3.9"])
