@@ -22,6 +22,7 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from kbroker.storage import file_names
+from kbroker.storage.disk.interface import syncing
 from kbroker.storage.errors import (
     CorruptBatch,
     DiskError,
@@ -493,6 +494,13 @@ class Log:
         except Exception as error:
             self._fail_append(error)
             raise
+
+    def sync_active_segment(self) -> None:
+        """Wait until the active segment's records are durable. Raises DiskError on failure."""
+        with self.offline_after_error(but_disk_full=True):
+            file = self.with_descriptors(lambda: self.segments.active.file)
+            with syncing():
+                file.fsync()
 
     def with_roll(self, append: Callable[[], T]) -> T:
         """Do as `Partition.with_roll` does, for a log without one, such as the metadata log."""

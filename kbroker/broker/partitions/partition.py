@@ -339,15 +339,22 @@ class Partition:
     ) -> T:
         """Call a leader's or a follower's `append`. If it needs a new segment, roll and repeat it.
 
-        `request_flush` is called for the finished segment. Unsaved leader epochs make this raise
-        RollDue, unless it `may_sync` them on the event loop. Raises DiskError if the roll fails.
+        `request_flush` is called for the finished segment. Unsaved leader epochs or a pending flush
+        make this raise RollDue, unless it `may_sync` on the event loop. Raises DiskError if the
+        roll fails.
         """
         try:
             return append()
         except RollDue as due:
-            if self.log.needs_epoch_save and not may_sync:
+            flushing = self.flushing
+            needs_flush = flushing is not None and flushing.held_from < self.log.log_end_offset
+            if (self.log.needs_epoch_save or needs_flush) and not may_sync:
                 raise
             try:
+                # Kafka flushes before the next append. Otherwise a power loss could leave a gap
+                # before the new segment, of records that the followers have and will commit.
+                if needs_flush:
+                    self.log.sync_active_segment()
                 self.log.roll_for(due)
             except DiskError as error:
                 self.note_failure(error)

@@ -2,7 +2,8 @@
 
 A roll creates several files, so producers make one in each turn of the loop. New leader epochs must
 be durable before it (`Log.needs_epoch_save`). Worker threads save an epoch as soon as it has a
-record, so a producer or a follower seldom waits for that.
+record, so a producer or a follower seldom waits for that. A roll also waits for the flush that
+`flush.messages` demands.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 
 # A batch tries so often to roll. A save may fail, or another epoch may begin during it.
 ATTEMPTS_MAX = 3
+FLUSHED_WITHIN_S = 30.0  # after which a batch that waits to roll times out
 
 
 class Rolls:
@@ -58,13 +60,21 @@ class Rolls:
     ) -> None:
         """Call `Partition.with_roll` in a turn of its own, and save the epochs if it needs that.
 
-        Raises the errors of `with_roll`, and RequestError if the epochs cannot be saved.
+        Raises the errors of `with_roll`, and RequestError if the epochs cannot be saved or a
+        pending flush does not end.
         """
-        for _ in range(ATTEMPTS_MAX):
+        saves, deadline_s = 0, trio.current_time() + FLUSHED_WITHIN_S
+        while saves < ATTEMPTS_MAX:
             await self.next_turn()
             with suppress(RollDue):
                 return partition.with_roll(append, request_flush, may_sync=False)
-            await self.save_epochs([partition])
+            if partition.flushing is None or partition.log.needs_epoch_save:
+                saves += 1
+                await self.save_epochs([partition])
+                continue
+            flushed = partition.flushing.add_write(partition.log_end_offset - 1)
+            if code := await flushed.result(deadline_s):
+                raise RequestError(code)
         raise RequestError(ErrorCode.KAFKA_STORAGE_ERROR)
 
     async def save_epochs(self, partitions: Sequence[Partition]) -> None:

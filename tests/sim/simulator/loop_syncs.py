@@ -34,8 +34,9 @@ MAY_SYNC = frozenset(
         # Once, when a segment follows one that recovery has truncated. The checkpoint already
         # claims that it is durable, so the next recovery would skip it.
         "storage/log/recovery_point.py:Durability.sync_before_roll",
-        # At most once in a leader epoch, if a roll comes before a thread has saved that epoch. A
-        # coordinator, a marker and the quorum append in the step in which they decide.
+        # At most once in a leader epoch, if a roll comes before a thread has saved that epoch, and
+        # once in a segment, if it comes during a flush of `flush.messages`. A coordinator, a marker
+        # and the quorum append in the step in which they decide.
         "kbroker/broker/partitions/partition.py:Partition.append",
         "kbroker/broker/metadata_log/log.py:MetadataLog._append",
         # Once for a damaged file. After a clean stop, files are checked at their first use, in the

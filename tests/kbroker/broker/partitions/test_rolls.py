@@ -7,6 +7,7 @@ from random import Random
 
 import pytest
 import trio
+import trio.testing
 
 from kbroker.broker.handlers import produce
 from kbroker.broker.partitions.follower_writes import append_fetched
@@ -227,6 +228,31 @@ def test_a_marker_saves_the_epochs_itself_and_rolls_at_once(path):
     assert (base_offsets(partition), path.flush_requests) == ([0, 3], [partition])
     assert [len(each.indexes.txn.records()) for each in partition.log.segments] == [0, 1]
     assert read_leader_epochs(path.disk, partition.log.epochs.path) == [(5, 0), (6, 1)]
+
+
+async def test_a_produce_rolls_only_after_the_flush_that_flush_messages_demands(path):
+    partition = due_to_roll(path, flush_messages=1)
+    await path.table.rolls.save_epochs([partition])
+    async with trio.open_nursery() as nursery:
+        for _ in range(2 * ATTEMPTS_MAX):
+            nursery.start_soon(completed, begin(path, 0))
+        await trio.testing.wait_all_tasks_blocked()
+        assert base_offsets(partition) == [0]
+        flush(partition.log)
+        partition.flushed(2)
+        await trio.testing.wait_all_tasks_blocked()
+        nursery.cancel_scope.cancel()  # they wait for their own flush
+    assert (base_offsets(partition), partition.log_end_offset) == ([0, 2], 2 + 2 * ATTEMPTS_MAX)
+
+
+def test_a_marker_syncs_what_flush_messages_demands_before_it_rolls(path):
+    partition = due_to_roll(path, flush_messages=1)
+    partition.append(transactional(0, EARLIER_MS), NOW_MS, Origin.CLIENT)
+    finished = partition.log.segments.active.file.path
+    assert path.disk.has_unsynced_bytes(finished)
+    abort(partition)
+    assert base_offsets(partition) == [0, 3]
+    assert not path.disk.has_unsynced_bytes(finished)
 
 
 async def test_a_batch_whose_transaction_ends_before_the_roll_is_refused(path):
