@@ -55,7 +55,7 @@ def tables() -> dict[tuple[str, str], str]:
         ("console.md", "limits"): _console(),
         ("control.md", "limits"): _control(),
         ("drill-reference.md", "limits"): _drills(),
-        ("fidelity.md", "limits"): _security_internals(),
+        ("internals/fidelity.md", "limits"): _security_internals(),
         ("registry.md", "limits"): _registry(),
         ("security.md", "limits"): _security(),
     }

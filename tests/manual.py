@@ -64,7 +64,7 @@ def user_pages():
     """Return the pages that are not generated, and not listed as being for contributors."""
     listed = pages()["docs/README.md"].partition("\n## Contributors\n")[2]
     left_out = GENERATED | {f"docs/{name}" for name in re.findall(r"\]\(([^)#]+)", listed)}
-    assert "docs/architecture.md" in left_out
+    assert "docs/internals/architecture.md" in left_out
     return {name: text for name, text in pages().items() if name not in left_out}
 
 

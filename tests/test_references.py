@@ -55,7 +55,7 @@ def test_every_path_in_the_docs_exists():
         and not word.startswith(CLONE)
         and (word.endswith((".py", "/")) or ("/" in word and word.split("/")[0] in TOP))
     }
-    assert ("docs/architecture.md", "storage/log/unified_log.py") in named
+    assert ("docs/internals/architecture.md", "storage/log/unified_log.py") in named
     assert {
         (page, word)
         for page, word in named

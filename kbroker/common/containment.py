@@ -2,7 +2,7 @@
 
 That piece is an item of a request, a connection, a partition or one pass of a job. Each task
 catches exceptions where it can give that piece up, and passes them to `contain`.
-docs/architecture.md lists the tasks with their costs.
+docs/internals/architecture.md lists the tasks with their costs.
 
 Only a broken invariant of a log or of the metadata ends the process, because serving on could
 spread the damage to other replicas. That is an assertion that fails during a call of the modules

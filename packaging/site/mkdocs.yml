@@ -116,13 +116,13 @@ nav:
       - Changelog: repository/CHANGELOG.md
   - Contributors:
       - Contributing: repository/CONTRIBUTING.md
-      - Architecture: architecture.md
-      - Extending: extending.md
-      - Verification: verification.md
+      - Architecture: internals/architecture.md
+      - Extending: internals/extending.md
+      - Verification: internals/verification.md
       - The checker, chaos and drills: checker.md
-      - Details of compatibility: fidelity.md
+      - Details of compatibility: internals/fidelity.md
       - The host process: host.md
-      - Packaging: packaging.md
+      - Packaging: internals/packaging.md
       - Running the benchmarks: repository/tests/bench/README.md
       - The compatibility suite: repository/compat/README.md
       - Tests with other software: repository/tests/interop/README.md

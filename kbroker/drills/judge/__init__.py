@@ -9,5 +9,6 @@
 
 `baseline/` judges the baseline run itself, which becomes the reference for all scenarios.
 
-The section "Drills" of docs/architecture.md defines the terms, such as round, page and trace.
+The section "Drills" of docs/internals/architecture.md defines the terms, such as round, page and
+trace.
 """

@@ -184,7 +184,7 @@ def test_reading_a_file_that_is_not_a_recording_raises(tmp_path: Path, data: byt
 def test_every_intended_difference_from_kafka_is_documented() -> None:
     names = {choice.name for choice in CHOICES}
     assert names == REASONS.keys()
-    pages = (DOCS / "differences.md").read_text() + (DOCS / "fidelity.md").read_text()
+    pages = (DOCS / "differences.md").read_text() + (DOCS / "internals/fidelity.md").read_text()
     documented = set(re.findall(r"<!-- choice: (.*?) -->", pages))
     assert names == documented
 

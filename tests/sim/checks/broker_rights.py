@@ -1,4 +1,4 @@
-"""An authorizer under which brokers have only ClusterAction, as docs/fidelity.md asks.
+"""An authorizer under which brokers have only ClusterAction, as docs/internals/fidelity.md asks.
 
 Brokers log in to each other on a listener of their own. Clients and the controllers' listener stay
 anonymous, and that user is a super user: a broker must register before any ACL can exist.

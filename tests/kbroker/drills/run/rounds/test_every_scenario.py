@@ -197,7 +197,9 @@ async def test_a_new_definition_is_planned_chosen_run_and_reported(
 async def test_the_example_of_the_recipe_is_a_fault_that_works(
     autojump_clock, new_world, monkeypatch
 ):
-    (code,) = (e for e in blocks((DOCS / "extending.md").read_text(), "python") if "Fault(" in e)
+    (code,) = (
+        e for e in blocks((DOCS / "internals/extending.md").read_text(), "python") if "Fault(" in e
+    )
     names = dict(vars(calls))
     exec(code, names)
     monkeypatch.setitem(FAULTS, "not-found", names["NOT_FOUND"])
