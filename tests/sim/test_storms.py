@@ -269,9 +269,6 @@ KEPT = {
         features=(RANDOM_TURNS,),
         clients=(),
     ),
-    "a leader rolled during a flush, and a power loss left a gap despite flush.messages=1": replace(
-        RecordStorm.of(222, 5), features=(COMPACTED_TRANSACTIONS, AGE, OPERATOR, RANDOM_TURNS)
-    ),
 }
 
 

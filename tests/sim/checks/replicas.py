@@ -143,12 +143,14 @@ class Replicas(Observer):
                     self._look(history)
 
     def _check(self, key: Key, history: History, image: MetadataImage | None) -> None:
+        for replica in history.replicas.values() if self.unregistered else ():
+            if replica.node in self.unregistered:
+                replica.is_suspect, replica.is_bystander = True, False
         topic = None if image is None else image.topics_by_id.get(key[0])
         if topic is not None:
             history.elections.note_state(topic.partitions[key[1]])
         for replica in history.replicas.values():
             replica.is_changed |= replica.node.observer is not self
-            replica.is_suspect |= replica.node in self.unregistered
             is_deleted = image is not None and topic is None
             # A serving broker may act on a state that no look has seen. One that starts may not.
             is_removed = replica.partition is not None and replica.partition.removed

@@ -12,6 +12,7 @@ from kbroker.client.records.reading import Isolation
 from kbroker.compat.kit import request_for
 from kbroker.storage.record import any_format
 from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from kbroker.wire.messages.fetch import FetchResponse, PartitionData
@@ -64,6 +65,7 @@ class Client:
         policy: str,
         *,
         may_transact: bool = True,
+        codec: Codec = Codec.NONE,
     ) -> None:
         self._context = context
         self._replicas = replicas
@@ -75,6 +77,7 @@ class Client:
         else:
             self._is_transactional = COMPACTED_TRANSACTIONS in context.features
         self._is_transactional &= may_transact
+        self._codec = codec
         self._numbers = count()
         self._producer: tuple[int, int] | None = None
         self._sequence = 0
@@ -110,6 +113,7 @@ class Client:
         producer_id, epoch = self._producer
         batch = build_batch(
             records,
+            codec=self._codec,
             producer_id=producer_id,
             producer_epoch=epoch,
             base_sequence=self._sequence,

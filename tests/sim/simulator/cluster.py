@@ -385,11 +385,11 @@ class Node:
 
     def is_excused(self, error: BaseException) -> bool:
         """Return whether one of `errors` names an error that was injected, and had not passed."""
+        texts = list(self.disk_errors[error])  # a simulated node reserves no space for its start
         if isinstance(error, StartupError) and self.may_lose_registration:
-            return any(str(RequestError(code)) in str(error) for code in UNREGISTERED)
-        return isinstance(error, BrokerStopped) and any(
-            text in str(error) for text in self.disk_errors[error]
-        )
+            texts += [str(RequestError(code)) for code in UNREGISTERED]
+        is_explained = any(text in str(error) for text in texts)
+        return is_explained and isinstance(error, BrokerStopped | StartupError)
 
     def stop(self) -> None:
         """Ask the process to shut down, as SIGTERM does."""

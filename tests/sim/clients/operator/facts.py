@@ -41,6 +41,10 @@ class Fact:
         self._in_doubt.pop()
         self.acknowledged = value
 
+    def doubt(self, value: object) -> None:
+        """Allow an earlier value to come back."""
+        self._in_doubt.append(value)
+
     def contradiction(self, found: object) -> str:
         """Describe a value that the fact cannot have, or return ""."""
         if found == self.acknowledged or found in self._in_doubt:

@@ -49,6 +49,9 @@ class Groups:
             return await demand(coordinator, request, version)
 
     async def _set(self, offset: int | None, request: Any, version: int | None = None) -> None:
+        if offset is None and "group.version" not in self._context.release.features:
+            # Kafka's old coordinator acknowledges a deletion before it is committed.
+            self._offset.doubt(self._offset.acknowledged)
         async with self._context.coordinator(GROUP) as coordinator:
             await self._offset.change(offset, demand(coordinator, request, version))
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.client.errors import ClientError
+from kbroker.storage.record.compression import Codec
 from tests.sim.checks.model import Violation
 from tests.sim.clients.common import MAY_PASS, until_none
 from tests.sim.clients.long_lived import Client
@@ -47,7 +48,11 @@ class Operator:
         """Create the operator's topics. Call it before the faults."""
         policy = await self._topics.create()
         await until_none(lambda: self._replicas.unopened)
-        self._client = Client(self._context, self._replicas, TOPIC, policy, may_transact=False)
+        self._replicas.look()  # or a crash could come before the topic has a history
+        codec = self._context.cluster.world.rng("operator's codec").choice(list(Codec))
+        self._client = Client(
+            self._context, self._replicas, TOPIC, policy, may_transact=False, codec=codec
+        )
 
     async def run(self) -> None:
         """Work until the run finishes."""

@@ -34,6 +34,7 @@ TOPIC = "operated"
 RENEWED = "renewed"  # is deleted and created again
 PARTITIONS_MAX = 3
 REPLICAS = 2
+COMPRESSIONS = ("producer", "producer", "uncompressed", "gzip", "snappy", "lz4", "zstd")
 CANCELLED_SHARE = 0.2  # of the requests to move a log
 
 
@@ -88,6 +89,7 @@ class Topics:
         return self._adapted(
             {
                 "cleanup.policy": rng.choice(policies),
+                "compression.type": rng.choice(COMPRESSIONS),
                 "internal.segment.bytes": rng.choice(("500", "1500")),
                 "retention.bytes": rng.choice(("-1", "-1", "1000")),
                 "retention.ms": rng.choice(("-1", "-1", "3000")),
