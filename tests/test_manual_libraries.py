@@ -82,7 +82,8 @@ def test_the_java_snippets_use_only_declared_names():
 
     broker = members(paths["KBroker"], paths["Operations"])
     assert named(r"\bkafka\.(\w+)\(", code) - broker == set()
-    assert named(r"\b\w*KBroker\w*", code) - set(paths) == set()
+    classes = {*paths, *named(r"\bclass (\w+)", code)}  # a recipe may declare its own
+    assert named(r"\b\w*KBroker\w*", code) - classes == set()
     for owner, name in named(rf"\b({'|'.join(paths)})\.(\w+)", code):
         assert re.search(rf"\b{name}\b ?[(,;\n]", source(paths[owner])), (owner, name)
     calls = chained("|".join([OBJECTS, *paths]), code)

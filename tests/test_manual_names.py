@@ -32,6 +32,7 @@ FOREIGN |= {"kubernetes_pod_name", "strimzi_io_cluster", "allow_auto_create_topi
 FOREIGN |= {"AIOKAFKA_NO_EXTENSIONS", "pass_env", "globalPassThroughEnv", "setUpClass"}
 FOREIGN |= {"AddConsumeTopics", "PurgeTopicsFromClient", "TransactionManager"}
 FOREIGN |= {"metadata.recovery.strategy", "abseil-cpp", "anyio", "pytest.mark.anyio"}
+FOREIGN |= {"spring.kafka.global.embedded.enabled"}
 # Names that the code joins from parts.
 JOINED = {"__dlq.errors.offset", "__dlq.errors.topic", "__key_schema_id", "dlt"}
 JOINED |= {"value_branches", "value_schema_id"}
