@@ -80,6 +80,7 @@ class Log:
         "directory",
         "durability",
         "epochs",
+        "full_segment",
         "is_tail_known",
         "last_append_bytes",
         "last_flush_ms",
@@ -142,6 +143,8 @@ class Log:
         # Below this offset there is one record of each key (`cleaner`). None: it was not cleaned.
         self.cleaned_to: int | None = None
         self.owner = owner
+        # The base offset of a segment that takes no more batches, because one waits to roll it.
+        self.full_segment = -1
         # A cleaned segment that is not in place yet, but that crash recovery would swap in.
         self.swapped_in: LogSegment | None = None
         # Runs a write that may use the disk space which the log directory holds back.
@@ -371,7 +374,7 @@ class Log:
     ) -> LogSegment:
         """Return the active segment, or raise RollDue if Kafka would roll for this append."""
         active = self.segments.active
-        is_due = active.should_roll(
+        is_due = active.base_offset == self.full_segment or active.should_roll(
             self.config, append_bytes, max_timestamp, last_offset, self.now_ms
         )
         # A segment that was begun for this append takes it, whatever its size.

@@ -72,6 +72,8 @@ class Rolls:
                 saves += 1
                 await self.save_epochs([partition])
                 continue
+            # Smaller batches may still fit, and each would begin another flush to wait for.
+            partition.log.full_segment = partition.log.segments.active.base_offset
             flushed = partition.flushing.add_write(partition.log_end_offset - 1)
             if code := await flushed.result(deadline_s):
                 raise RequestError(code)

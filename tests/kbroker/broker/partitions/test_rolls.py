@@ -19,7 +19,7 @@ from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import read_leader_epochs
 from kbroker.storage.errors import RollDue
 from kbroker.storage.log import validator
-from kbroker.storage.log.flush import flush
+from kbroker.storage.log.flush import begin_flush, finish_flush, flush
 from kbroker.storage.log.truncation import increment_log_start_offset
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import (
@@ -243,6 +243,25 @@ async def test_a_produce_rolls_only_after_the_flush_that_flush_messages_demands(
         await trio.testing.wait_all_tasks_blocked()
         nursery.cancel_scope.cancel()  # they wait for their own flush
     assert (base_offsets(partition), partition.log_end_offset) == ([0, 2], 2 + 2 * ATTEMPTS_MAX)
+
+
+async def test_batches_that_still_fit_do_not_keep_a_larger_one_from_rolling(path):
+    config = LogConfig(segment_bytes=1000, segment_index_bytes=4096, flush_messages=1)
+    partition = path.add("t", 0, config=config)
+    partition.append(batch(bytes(500)), NOW_MS, Origin.CLIENT)
+    large = request_for.produce("t", batch(bytes(500)), acks=1)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(completed, produce.handle(large, path.context(0, 12)))
+        await trio.testing.wait_all_tasks_blocked()
+        plan = begin_flush(partition.log)
+        nursery.start_soon(completed, begin(path, 0))  # it would need one more flush
+        await trio.testing.wait_all_tasks_blocked()
+        plan.run()
+        finish_flush(partition.log, plan)
+        partition.flushed(plan.end_offset)
+        await trio.testing.wait_all_tasks_blocked()
+        nursery.cancel_scope.cancel()  # they wait for their own flush
+    assert (base_offsets(partition), partition.log_end_offset) == ([0, 1], 3)
 
 
 def test_a_marker_syncs_what_flush_messages_demands_before_it_rolls(path):
