@@ -84,7 +84,7 @@ def test_the_java_snippets_use_only_declared_names():
     assert named(r"\bkafka\.(\w+)\(", code) - broker == set()
     classes = {*paths, *named(r"\bclass (\w+)", code)}  # a recipe may declare its own
     assert named(r"\b\w*KBroker\w*", code) - classes == set()
-    for owner, name in named(rf"\b({'|'.join(paths)})\.(\w+)", code):
+    for owner, name in named(rf"\b({'|'.join(paths)})\.(?!class\b)(\w+)", code):
         assert re.search(rf"\b{name}\b ?[(,;\n]", source(paths[owner])), (owner, name)
     calls = chained("|".join([OBJECTS, *paths]), code)
     assert {each for each in calls if each[0].islower()} - members(JAVA) == set()
