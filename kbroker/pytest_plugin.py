@@ -23,7 +23,6 @@ from __future__ import annotations
 import inspect
 import os
 import sys
-import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
@@ -250,10 +249,8 @@ class _Outcomes:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Iterator[None]:
-        outer = self._run.test, self._run.test_began_s
-        self._run.test, self._run.test_began_s = item.nodeid, time.time()
-        yield
-        self._run.test, self._run.test_began_s = outer
+        with self._run.running(item.nodeid):
+            yield
         if _may_have_brokers():  # an interrupted test has no report
             from kbroker.testing.report import drop_held_reports
 

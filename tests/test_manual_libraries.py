@@ -86,7 +86,7 @@ def test_the_java_snippets_use_only_declared_names():
     assert named(r"\b\w*KBroker\w*", code) - classes == set()
     for owner, name in named(rf"\b({'|'.join(paths)})\.(?!class\b)(\w+)", code):
         assert re.search(rf"\b{name}\b ?[(,;\n]", source(paths[owner])), (owner, name)
-    calls = chained("|".join([OBJECTS, *paths]), code)
+    calls = chained("|".join([OBJECTS, *paths]), code) - {"class"}
     assert {each for each in calls if each[0].islower()} - members(JAVA) == set()
     for annotation, attributes in named(rf"@(\w*KBroker\w*)({ARGUMENTS})", code):
         assert set(re.findall(r"(\w+) =", attributes)) - members(paths[annotation]) == set()

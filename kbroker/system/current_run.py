@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import os
 import time
-from typing import Final
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 # The runners of Go, Java and Node use many processes, and none knows when the first began.
 ASSUMED_RUN_S: Final = 3600
@@ -19,6 +23,16 @@ class Run:
     def begin(self, began_s: float | None) -> None:
         """Begin a run now, or join one that another process has begun."""
         self.began_s = time.time() if began_s is None else began_s
+
+    @contextmanager
+    def running(self, test: str) -> Iterator[None]:
+        """Make this the current test, which begins now. It may run within another one."""
+        outer = self.test, self.test_began_s
+        self.test, self.test_began_s = test, time.time()
+        try:
+            yield
+        finally:
+            self.test, self.test_began_s = outer
 
     @property
     def test(self) -> str | None:

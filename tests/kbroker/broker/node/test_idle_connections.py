@@ -10,8 +10,7 @@ from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.security.authentication.sides import client_security
 from kbroker.wire.errors import ErrorCode
-from tests.kbroker.security.authentication.secured_broker import TRUST, login
-from tests.kbroker.security.authentication.test_cluster import node_settings
+from tests.kbroker.security.authentication.secured_broker import TRUST, login, node_settings
 from tests.sim.simulator.cluster import simulate
 
 from .replicated import CONTROLLER, TOPIC

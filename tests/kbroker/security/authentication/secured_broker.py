@@ -126,3 +126,29 @@ def signed(content, key="first", key_id="first"):
 def signed_with(content, private_key, algorithm, headers=None):
     members = jwt.get_algorithm_by_name(algorithm).to_jwk(private_key, as_dict=True)
     return jwt.encode(content, jwt.PyJWK(members, algorithm), algorithm, headers)
+
+
+def node_settings(node_id, controller_protocol, password=PASSWORD):
+    """Node 1 is broker and controller, and node 2 is a broker."""
+    host = f"node{node_id}"
+    own = {"username": "alice", "password": password}
+    return (
+        broker_keys("SASL_SSL")
+        | identity(f"CN={host}", [host])
+        | {
+            "process.roles": "broker,controller" if node_id == 1 else "broker",
+            "listeners": f"IN://{host}:9092" + (",CONTROLLER://node1:9093" if node_id == 1 else ""),
+            "controller.quorum.voters": "1@node1:9093",
+            "listener.security.protocol.map": f"IN:SASL_SSL,CONTROLLER:{controller_protocol}",
+            "sasl.enabled.mechanisms": f"PLAIN,{SCRAM}",
+            "sasl.mechanism.controller.protocol": "PLAIN",
+            "sasl.mechanism.inter.broker.protocol": SCRAM,
+            "listener.name.controller.plain.sasl.jaas.config": jaas(
+                "PLAIN", **own, user_alice=PASSWORD
+            ),
+            "listener.name.in.scram-sha-256.sasl.jaas.config": jaas(SCRAM, **own),
+            "ssl.client.auth": "required",
+            "connections.max.reauth.ms": "3000",
+            "replica.lag.time.max.ms": "3000",
+        }
+    )

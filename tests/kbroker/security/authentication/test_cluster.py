@@ -22,41 +22,13 @@ from kbroker.wire.messages.create_delegation_token import (
 from tests.sim.simulator.cluster import simulate
 
 from .secured_broker import (
-    PASSWORD,
     SCRAM,
     TRUST,
-    broker_keys,
     identity,
-    jaas,
     login,
+    node_settings,
     principal_name,
 )
-
-
-def node_settings(node_id, controller_protocol, password=PASSWORD):
-    """Node 1 is broker and controller, and node 2 is a broker."""
-    host = f"node{node_id}"
-    own = {"username": "alice", "password": password}
-    return (
-        broker_keys("SASL_SSL")
-        | identity(f"CN={host}", [host])
-        | {
-            "process.roles": "broker,controller" if node_id == 1 else "broker",
-            "listeners": f"IN://{host}:9092" + (",CONTROLLER://node1:9093" if node_id == 1 else ""),
-            "controller.quorum.voters": "1@node1:9093",
-            "listener.security.protocol.map": f"IN:SASL_SSL,CONTROLLER:{controller_protocol}",
-            "sasl.enabled.mechanisms": f"PLAIN,{SCRAM}",
-            "sasl.mechanism.controller.protocol": "PLAIN",
-            "sasl.mechanism.inter.broker.protocol": SCRAM,
-            "listener.name.controller.plain.sasl.jaas.config": jaas(
-                "PLAIN", **own, user_alice=PASSWORD
-            ),
-            "listener.name.in.scram-sha-256.sasl.jaas.config": jaas(SCRAM, **own),
-            "ssl.client.auth": "required",
-            "connections.max.reauth.ms": "3000",
-            "replica.lag.time.max.ms": "3000",
-        }
-    )
 
 
 @pytest.mark.parametrize("controller_protocol", ["SSL", "SASL_PLAINTEXT"])
