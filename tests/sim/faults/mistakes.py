@@ -152,6 +152,7 @@ class Mistakes:
         await _halt(node, rng)
         if node.disk.is_dir(LOG):
             node.disk.put(LOG, None)
+        node.settings["controller.quorum.fetch.max.bytes"] = "1"  # as if the history were long
         await self._start(node)
 
     async def _start_on_empty_volume(self, _: Node, for_s: float, rng: Random) -> None:
