@@ -62,7 +62,9 @@ async def renew_topics(context: Context, name: str, rng: Random) -> None:
             return
         each = f"{name}{number}"
         model.topic_is(each, None)
+        began_s = trio.current_time()
         is_certain = await _change(context, each, True)
+        is_certain &= not context.cluster.had_empty_controller(began_s)
         is_kept = not is_certain or rng.random() < 0.5
         if not is_kept:
             await trio.sleep(rng.uniform(0, 1))
@@ -132,13 +134,15 @@ async def delete_for_good(cluster: SimCluster, client_of: ClientOf, name: str) -
     """Delete a topic, and retry until the controller reports it as unknown.
 
     As in Apache Kafka, a replaced controller may say so of a topic that its successor has created.
+    A controller on an empty volume says so of every topic.
     """
     request = DeleteTopicsRequest(topic_names=[name], timeout_ms=1000)
     while True:
-        may_be_stale = cluster.has_deposed_controller
+        began_s, may_be_stale = trio.current_time(), cluster.has_deposed_controller
         try:
             async with client_of() as client:
                 (result,) = (await client.ask_any(request, DeleteTopicsResponse)).responses
+            may_be_stale |= cluster.had_empty_controller(began_s)
             if result.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and not may_be_stale:
                 return
         except ClientError:

@@ -96,7 +96,6 @@ class Mistakes:
         self._brokers = [each for each in nodes if each.id not in voter_ids]
         self._directories = {each: voters.directory(each.id, 0) for each in self._brokers}
         self._one_at_a_time = trio.Lock()
-        self.empty_until_s = -inf  # when the controller last left an empty volume
 
     async def make(self, fault: Fault) -> None:
         """Make a mistake at its time, and return when the operator has undone what it can."""
@@ -165,7 +164,7 @@ class Mistakes:
         await _halt(node, rng)
         if node.disk.is_dir(VOLUME):
             node.disk.put(VOLUME, None)
-        self.empty_until_s = inf
+        self._context.cluster.empty_until_s = inf
         for each in self._brokers:  # one that starts meanwhile registers there, but must not follow
             each.may_lose_registration = True
         with suppress(DiskError):  # the disk is full
@@ -177,7 +176,7 @@ class Mistakes:
         await trio.sleep(2 * for_s)
         if node.lives == life:  # any other start finds the real volume
             node.kill()
-        self.empty_until_s = trio.current_time() + LATE_S
+        self._context.cluster.empty_until_s = trio.current_time() + LATE_S
         await self._start(node)
         for each in self._brokers:
             if each.is_running:

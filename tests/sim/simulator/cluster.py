@@ -445,6 +445,7 @@ class SimCluster:
         self.network = Wires(world)
         self.nodes = [Node(world, self.network, i, settings(i)) for i in range(1, nodes + 1)]
         self.here = self.network.host(HERE)
+        self.empty_until_s = -inf  # when the controller last left an empty volume
 
     def node(self, node_id: int) -> Node:
         return self.nodes[node_id - 1]
@@ -455,6 +456,10 @@ class SimCluster:
         nodes = [raft for node in self.nodes if (raft := node.raft) is not None]
         latest = max((each.epoch for each in nodes), default=0)
         return any(each.is_leader and each.epoch < latest for each in nodes)
+
+    def had_empty_controller(self, since_s: float) -> bool:
+        """Return whether a controller on an empty volume may have responded since that time."""
+        return self.empty_until_s >= since_s
 
     async def ready(self, *node_ids: int) -> None:
         """Wait until these nodes, by default all, serve clients."""

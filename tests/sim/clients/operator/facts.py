@@ -69,7 +69,7 @@ async def demand_of_any(context: Context, request: Any) -> Any:
     began_s = trio.current_time()
     async with context.any_node() as node:
         response = await demand(node, request)
-    if context.mistakes and context.mistakes.empty_until_s >= began_s:
+    if context.cluster.had_empty_controller(began_s):
         raise TryAgain  # a controller on an empty volume may have acknowledged it
     return response
 
