@@ -165,8 +165,8 @@ class Mistakes:
         if node.disk.is_dir(VOLUME):
             node.disk.put(VOLUME, None)
         self._context.cluster.empty_until_s = inf
-        for each in self._brokers:  # one that starts meanwhile registers there, but must not follow
-            each.may_lose_registration = True
+        # A broker that starts meanwhile registers there, but must not follow.
+        end_risk = self._risk_registrations(self._brokers)
         with suppress(DiskError):  # the disk is full
             node.format(voters.initial_voters(node, [node.id]), VOLUME)
             # Clients would get wrong responses from a broker in this process, as from Kafka's.
@@ -177,6 +177,7 @@ class Mistakes:
         if node.lives == life:  # any other start finds the real volume
             node.kill()
         self._context.cluster.empty_until_s = trio.current_time() + LATE_S
+        end_risk()
         await self._start(node)
         for each in self._brokers:
             if each.is_running:
@@ -193,12 +194,27 @@ class Mistakes:
             await self._start(node)
 
     async def _unregister(self, node: Node, for_s: float, rng: Random) -> None:
-        node.may_lose_registration = True
+        end_risk = self._risk_registrations([node])
         async with self._context.any_node() as caller:
-            await call(caller, UnregisterBrokerRequest(broker_id=node.id))
+            response = await call(caller, UnregisterBrokerRequest(broker_id=node.id))
+        if not response.error_code:  # otherwise it may take effect at any later time
+            end_risk()
         await trio.sleep(for_s)
         await _halt(node, rng)
         await self._start(node)
+
+    def _risk_registrations(self, nodes: list[Node]) -> Callable[[], None]:
+        """Let starts of these nodes lose their registrations. Return a function that ends this."""
+        earlier = {node: node.registration_at_risk_until_s for node in nodes}
+        for node in nodes:
+            node.registration_at_risk_until_s = inf
+
+        def end() -> None:
+            until_s = self._context.cluster.world.now_s + LATE_S
+            for node in nodes:
+                node.registration_at_risk_until_s = max(earlier[node], until_s)
+
+        return end
 
     async def _replace_disk(self, node: Node, for_s: float, rng: Random) -> None:
         await _halt(node, rng)

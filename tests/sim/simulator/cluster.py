@@ -215,7 +215,10 @@ class Node:
         self.errors: list[BaseException] = []  # of processes that ended by themselves
         # For each of them, the texts of the disk's errors that lasted when it stopped serving.
         self.disk_errors: dict[BaseException, tuple[str, ...]] = {}
-        self.may_lose_registration = False  # by an operator's mistake, which ends a start
+        # A start that begins by then may lose its registration through an operator's mistake.
+        self.registration_at_risk_until_s = -inf
+        self._started_s = 0.0
+        self._at_risk: set[BaseException] = set()  # the errors of such starts
         self.is_ready = False
         self.look_s = 1e-6
         self._world = world
@@ -304,6 +307,7 @@ class Node:
         self._world.note(f"{self.name} starts")
         self.observer.before_start(self)
         self.lives += 1
+        self._started_s = self._world.now_s
         self.disk.injected.clear()
         self.broker = None
         self.is_ready = False
@@ -349,6 +353,8 @@ class Node:
         if isinstance(self.process.outcome, Error):
             self.errors.append(self.process.outcome.error)
             self.disk_errors[self.errors[-1]] = tuple(self.disk.injected)
+            if self._started_s <= self.registration_at_risk_until_s:
+                self._at_risk.add(self.errors[-1])
         self.is_ready = False
         self._host.process_ended()
         self.disk.process_ended()
@@ -386,7 +392,7 @@ class Node:
     def is_excused(self, error: BaseException) -> bool:
         """Return whether one of `errors` names an error that was injected, and had not passed."""
         texts = list(self.disk_errors[error])  # a simulated node reserves no space for its start
-        if isinstance(error, StartupError) and self.may_lose_registration:
+        if isinstance(error, StartupError) and error in self._at_risk:
             texts += [str(RequestError(code)) for code in UNREGISTERED]
         is_explained = any(text in str(error) for text in texts)
         return is_explained and isinstance(error, BrokerStopped | StartupError)
