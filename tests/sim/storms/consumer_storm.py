@@ -31,6 +31,7 @@ from kbroker.wire.messages.offset_commit import (
 from tests.sim.checks.model import Violation
 from tests.sim.clients.common import AGAIN_S, MAY_PASS, Context, TryAgain, call
 from tests.sim.clients.producer import Producer
+from tests.sim.faults.features import AGE
 
 from .group_storm import RETENTION, GroupContext, GroupStorm
 
@@ -158,6 +159,7 @@ class Member:
         self._epoch = 0
         self._topic_id = bytes(16)
         self._informed: Caller | None = None  # the connection of its last full heartbeat
+        self._heard_s = trio.current_time()  # its session has begun no earlier
         self._ends_s = trio.current_time() + rng.uniform(1, 10)
 
     async def run(self) -> None:
@@ -217,6 +219,7 @@ class Member:
 
     async def _exchange(self, coordinator: Caller, request: Any) -> Any:
         """Send a heartbeat, check its response and take the epoch."""
+        sent_s, is_doubtful = trio.current_time(), self._context.has_deposed_coordinator
         response = await call(coordinator, request, 1)
         if (
             response.error_code == ErrorCode.FENCED_MEMBER_EPOCH
@@ -225,6 +228,8 @@ class Member:
         ):
             raise Violation(f"the coordinator has lost epoch {self._epoch} of {self.name}")
         self._check(response.error_code)
+        if not (is_doubtful or self._context.has_deposed_coordinator):
+            self._heard_s = sent_s
         self._epoch = response.member_epoch
         return response
 
@@ -247,12 +252,22 @@ class Member:
         self._group.progress_s = trio.current_time()
         self._context.model.committed(GROUP, {(TOPIC, index): offset for index in self.owned})
 
+    def _may_have_lost_group(self) -> bool:
+        """Return whether expiry may have deleted the group, for lack of members and offsets.
+
+        Apache Kafka does so too. Only in an aged cluster does expiry run soon enough.
+        """
+        return (
+            AGE in self._context.features
+            and trio.current_time() - self._heard_s >= SESSION_MS / 1000
+            and not self._context.model.commits_of(GROUP)
+        )
+
     def _check(self, number: int) -> None:
         code = ErrorCode(number)
         if code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH):
             raise Removed
-        # As in Apache Kafka, a group without members and offsets is deleted when expiry next runs.
-        if code is ErrorCode.GROUP_ID_NOT_FOUND and not self._context.model.commits_of(GROUP):
+        if code is ErrorCode.GROUP_ID_NOT_FOUND and self._may_have_lost_group():
             raise Removed
         if code.retriable or code is ErrorCode.STALE_MEMBER_EPOCH:
             raise TryAgain
