@@ -81,7 +81,7 @@ class History:
 
     def lacking(self, replica: Replica) -> set[Record]:
         """Return the committed records that the replica should have in the end, and has not."""
-        return self.needed - replica.files.records
+        return self.needed - replica.files.records - replica.below_start
 
     def owed_by(self, host: str) -> set[Record]:
         """Return the committed records that a node must not skip when it serves a reader.
@@ -90,7 +90,7 @@ class History:
         """
         (replica,) = (each for each in self.replicas.values() if each.node.name == host)
         kept_gaps = {record for record, cause in replica.destroyed.items() if cause in LASTING}
-        return self.needed - self.gaps - kept_gaps
+        return self.needed - self.gaps - kept_gaps - replica.below_start
 
     @property
     def members(self) -> list[Replica]:
@@ -127,6 +127,7 @@ class History:
         for replica, partition in opened:
             if partition.is_leader:
                 elections.check_leader(replica, partition)
+                self.needed -= replica.below_start  # its followers take over its log start
             elif partition is elections.last_leader:  # it may have committed before it resigned
                 self.commit(replica, min(partition.high_watermark, partition.log_end_offset))
             self._check_start(replica, partition)
@@ -172,7 +173,7 @@ class History:
             self.needed -= {each for each in gone if self._is_past_its_horizon(replica, each)}
         if gone:
             self.count("a committed record is removed only for a reason", len(gone))
-        if (lost := gone & self.needed) and not replica.is_discarded:
+        if (lost := (gone & self.needed) - replica.below_start) and not replica.is_discarded:
             raise Violation(
                 f"{replica} has removed {span(lost)}, all committed, of {self.name} "
                 f"({self.model.kinds[self.where[0]]})"
@@ -211,13 +212,13 @@ class History:
         ]
         # After a lost end, a replica may start above the new records. As in Apache Kafka, it stays
         # there if the leader's log has passed that offset by its next fetch.
-        starts = [x.start_offset for x in self.replicas.values() if not x.is_discarded]
-        start_offset = max(starts, default=0) if self.rewinds else 0
+        for replica in self.replicas.values() if self.rewinds else ():
+            if not replica.is_discarded:
+                replica.below_start |= {each for each in new if each.offset < replica.start_offset}
         for record in sorted(new, key=lambda each: each.offset):
             self._committed[record.offset] = record
             self.ever_committed.add(record)
-            if record.offset >= start_offset:
-                self.needed.add(record)
+            self.needed.add(record)
             self._has_transactions |= record.transaction_of is not None
             if self.is_compacted:
                 self._release_superseded(record)
@@ -254,7 +255,7 @@ class History:
         passed = {each for each in self.needed if each.offset < start_offset}
         self.count("the log start moves only for a reason", bool(passed))
         deleted_to = self.model.deleted_to.get(self.where, 0)
-        unasked = {each for each in passed if each.offset >= deleted_to}
+        unasked = {each for each in passed if each.offset >= deleted_to} - replica.below_start
         is_pruned = self.where[0] == SHARE_GROUP_STATE  # its coordinator deletes records
         if unasked and not (is_pruned or self._have_expired(replica, unasked, start_offset)):
             if not partition.is_leader and any(map(self._is_void, replica.files.records)):

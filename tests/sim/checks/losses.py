@@ -88,6 +88,7 @@ class Replica:
         self.epochs = HeldEpochs()
         self.rewinds = 0  # of the partition, that `epochs` has taken into account
         self.start_offset = 0
+        self.below_start: set[Record] = set()  # committed after a rewind, below its log start
         self.compared: set[Record] = set()
 
     def __str__(self) -> str:
