@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
 from tests.sim.simulator.cluster import DAY_MS
 
+from .configs import GRACE_S
 from .elections import Elections
 from .losses import LASTING, Cause, Limit, Replica, check_warned, destroy, serves, span
 from .model import Violation
@@ -64,6 +65,7 @@ class History:
         self.model = model
         self.has_elr = has_elr
         self._committed: dict[int, Record] = {}  # by offset
+        self._committed_s: dict[Record, float] = {}  # when, in the world's time
         self._latest: dict[bytes | None, Record] = {}  # by key
         self._undecided: dict[int, list[Record]] = {}  # of open transactions, by producer id
         self._has_transactions = False
@@ -181,9 +183,19 @@ class History:
 
     def _is_past_its_horizon(self, replica: Replica, record: Record) -> bool:
         """Return whether a record is a tombstone or a marker that compaction need not keep."""
-        age_ms = replica.node.clock.latest_ms() - record.timestamp
         is_kept_for_a_time = record.is_marker or record.value is None
-        return is_kept_for_a_time and age_ms > self.config.delete_retention_ms
+        return (
+            is_kept_for_a_time and self._age_ms(replica, [record]) > self.config.delete_retention_ms
+        )
+
+    def _age_ms(self, replica: Replica, records: list[Record]) -> int:
+        """Return the highest age that the replica's clock has given the newest of these records.
+
+        A clock that was ahead counts only if they were all committed by then, or within GRACE_S.
+        """
+        since_s = max((self._committed_s.get(each, 0) for each in records), default=0) - GRACE_S
+        newest_ms = max((each.timestamp for each in records), default=0)
+        return replica.node.clock.latest_ms(since_s) - newest_ms
 
     def rewind(self, epoch: int, end_offset: int) -> None:
         """Forget the committed records that the leader of `epoch` has lost with its end."""
@@ -218,6 +230,7 @@ class History:
         for record in sorted(new, key=lambda each: each.offset):
             self._committed[record.offset] = record
             self.ever_committed.add(record)
+            self._committed_s[record] = leader.node.clock.now_s
             self.needed.add(record)
             self._has_transactions |= record.transaction_of is not None
             if self.is_compacted:
@@ -277,12 +290,12 @@ class History:
     def _have_expired(self, replica: Replica, records: set[Record], start_offset: int) -> bool:
         left_bytes = sum(size for base, size in replica.files.sizes.items() if base >= start_offset)
         # The records of a gap go with the segment before it, whatever their age.
-        timestamps = [
-            each.timestamp
+        dated = [
+            each
             for each in records
             if each in replica.files.records or replica.destroyed.get(each) is Cause.OLDEST_SEGMENTS
         ]
-        age_ms = replica.node.clock.latest_ms() - max(timestamps, default=0)
+        age_ms = self._age_ms(replica, dated)
         return any(
             0 <= config.retention_bytes <= left_bytes or 0 <= config.retention_ms < age_ms
             for config in self.model.configs.on(replica.node, self.where[0])

@@ -179,15 +179,20 @@ class NodeClock:
     def __init__(self, world: World) -> None:
         self.skew_ms = 0
         self._world = world
-        self._left_ms = 0  # the latest time from which it has jumped
+        self._jumps: list[tuple[float, int]] = []  # when, and from which time
 
     def jump(self, by_ms: int) -> None:
-        self._left_ms = self.latest_ms()
+        self._jumps.append((self.now_s, self.wall_ms()))
         self.skew_ms += by_ms
 
-    def latest_ms(self) -> int:
-        """Return the latest time that the clock has shown, before a jump or now."""
-        return max(self._left_ms, self.wall_ms())
+    @property
+    def now_s(self) -> float:
+        """Return the world's time, which never jumps."""
+        return self._world.now_s
+
+    def latest_ms(self, since_s: float) -> int:
+        """Return the latest time that the clock has shown since the world's time `since_s`."""
+        return max([self.wall_ms(), *(ms for at_s, ms in self._jumps if at_s >= since_s)])
 
     def wall_ms(self) -> int:
         return BEGAN_MS + self.skew_ms + int(self._world.now_s * 1000)
