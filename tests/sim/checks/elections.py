@@ -50,6 +50,7 @@ class Elections:
         self._leaders: dict[int, Replica] = {}  # by epoch
         self.last_leader: Partition | None = None
         self._eligible: dict[int, frozenset[int]] = {}  # the last known, by leader epoch
+        self._judged_epoch = -1  # of the last election that was checked
         self.epoch = -1  # the latest, even if its nodes have all died
         self.copies = 0  # that the last committed record must have; a new replica has none yet
 
@@ -117,6 +118,7 @@ class Elections:
             self._leaders[epoch] = replica
             if epoch == self.epoch:
                 self._check_election(replica, partition)
+                self._judged_epoch = epoch
         if self._leaders[epoch].node is not replica.node:
             raise Violation(f"{self._leaders[epoch]} and {replica} lead {history.name} in {epoch}")
         history.count("an epoch has one leader")
@@ -158,8 +160,7 @@ class Elections:
             f"{history.end_offset} were committed"
         )
         # The place of an emptied leader goes to a replica that may have left the ISR long ago.
-        replaces_emptied = any(each.is_emptied for each in history.replicas.values())
-        if is_short and not (replica.has_lost_end or replaces_emptied):
+        if is_short and not (replica.has_lost_end or self._replaces_emptied(epoch)):
             raise Violation(what)
         if replica.is_emptied and history.state:
             history.count("an emptied replica leads only if all others are emptied too")
@@ -179,6 +180,14 @@ class Elections:
         if is_short:
             history.allow(Limit.LAST_ELIGIBLE, epoch)
             history.rewind(epoch, end_offset)
+
+    def _replaces_emptied(self, epoch: int) -> bool:
+        """Return whether the last leader is emptied, or a replica that was eligible after it."""
+        epochs = range(self._judged_epoch, epoch)
+        node_ids = {node_id for each in epochs for node_id in self._eligible.get(each, ())}
+        node_ids |= {self._leaders[each].node.id for each in epochs if each in self._leaders}
+        replicas = self._history.replicas
+        return any(replicas[each].is_emptied for each in node_ids & replicas.keys())
 
     def check_eligible(
         self, leader: Replica, led: Partition, serving: list[tuple[Replica, Partition]]
