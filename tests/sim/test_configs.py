@@ -31,6 +31,7 @@ def test_a_replaced_config_counts_only_on_nodes_that_may_lag_and_one_in_doubt_on
     configs = Configs({})
     configs.acknowledge("t", configs.request("t", {"retention.ms": "1"}), 0)
     configs.request("t", {"retention.ms": "2"})  # which gets no response
+    configs.refuse("t", configs.request("t", {"retention.ms": "4"}))
     configs.acknowledge("t", configs.request("t", {"retention.ms": "3"}), REPLACED_AT)
     nodes = [Node(REPLACED_AT), Node(REPLACED_AT - 1), Node(REPLACED_AT, is_paused=True)]
 

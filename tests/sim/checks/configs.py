@@ -67,6 +67,10 @@ class Configs:
         self._versions.setdefault(topic, []).append(version)
         return version
 
+    def refuse(self, topic: str, version: Version) -> None:
+        """Record that a request has had no effect, and will have none."""
+        self._versions[topic].remove(version)
+
     def acknowledge(self, topic: str, version: Version, metadata_offset: int) -> None:
         """Record that a request has taken effect, no later than at this offset."""
         for each in self._versions[topic]:

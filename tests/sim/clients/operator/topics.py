@@ -19,7 +19,7 @@ from tests.sim.clients.common import TryAgain, call
 from tests.sim.simulator.cluster import BEGAN_MS, PORT
 from tests.sim.simulator.disk import reported_path, simulated_path
 
-from .facts import Fact, demand, demand_of_any
+from .facts import Fact, Refused, demand, demand_of_any
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -100,7 +100,11 @@ class Topics:
         context, configs = self._context, self._new_configs()
         version = context.model.configs.request(TOPIC, configs)
         request = request_for.set_configs(ResourceType.TOPIC, TOPIC, configs)
-        await self._configs.change(configs, demand_of_any(context, request))
+        try:
+            await self._configs.change(configs, demand_of_any(context, request))
+        except Refused:
+            context.model.configs.refuse(TOPIC, version)
+            raise
         context.model.configs.acknowledge(TOPIC, version, self._replicas.metadata_offset)
 
     async def _add_partition(self) -> None:
