@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import trio
@@ -90,8 +89,20 @@ class Operator:
                     raise Violation(f"on {node.name}, {what}")
                 await trio.sleep(1)
             self._context.model.count("a broker reports the operator's changes")
-        with suppress(*MAY_PASS):  # the offsets were lost within the limits
-            await self._groups.actions["reads a group's offset"]()
+        await self._check_offset()
+
+    async def _check_offset(self) -> None:
+        """Read the group's offset, unless records were lost within the limits."""
+        deadline_s = trio.current_time() + AGREED_S
+        while not self._replicas.has_lost:
+            try:
+                await self._groups.actions["reads a group's offset"]()
+            except MAY_PASS as error:
+                if trio.current_time() > deadline_s:
+                    raise Violation("in the end, the operator cannot read its offset") from error
+                await trio.sleep(1)
+            else:
+                return
 
     async def _contradiction(self, node: Node) -> str:
         try:
