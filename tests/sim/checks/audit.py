@@ -54,6 +54,7 @@ OF_RECORDS = expected(
 OF_AUTHORIZER = expected("a broker needs only ClusterAction")
 OF_FEATURES = expected(
     "idle offsets, producers and transactional ids expire",
+    "a live group keeps its offsets",
     "a broker reports the operator's changes",
     "operator: adds a partition",
     "operator: changes a topic's config",

@@ -12,6 +12,8 @@ from kbroker.client.admin.group_offsets import commit_offsets
 from kbroker.client.admin.groups import committed_offsets, list_groups
 from kbroker.client.admin.transactions import list_transactions
 from kbroker.client.errors import ClientError
+from kbroker.client.group_member import joined
+from kbroker.client.records.reading import BEGINNING
 from kbroker.compat.kit import request_for
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
@@ -26,6 +28,8 @@ if TYPE_CHECKING:
 TOPIC = "idle"
 WHERE = (TOPIC, 0)
 PREFIX = "idler"  # of their groups and transactional ids
+LIVE_GROUP = "staying"  # has a member while the week passes
+EXPIRY_S = 3.0  # in which every coordinator looks for expired offsets
 PAUSE_S = 4.0  # at most
 COMMIT = 4  # the last version in which a commit says when it expires
 EXPIRED_S = 30.0  # within which all has expired once it is due
@@ -67,14 +71,19 @@ async def _initialize(context: Context, name: str) -> None:
 async def let_a_week_pass(context: Context) -> None:
     """Set all clocks eight days ahead, and check what expires. Call it after all other clients.
 
-    What has expired must stay away when a node loads it again.
+    What has expired must stay away when a node loads it again. A live group keeps its offset.
     """
     cluster = context.cluster
     async with context.client() as client:
         await client.topic(TOPIC)
         await client.retry(lambda: commit_offsets(client, PREFIX, {WHERE: 1}))
-    for node in cluster.nodes:
-        node.clock.skew_ms += 8 * DAY_MS
+        await client.retry(lambda: commit_offsets(client, LIVE_GROUP, {WHERE: 1}))
+        async with joined(client, LIVE_GROUP, TOPIC, BEGINNING) as member:
+            await member.join()
+            for node in cluster.nodes:
+                node.clock.skew_ms += 8 * DAY_MS
+            await trio.sleep(EXPIRY_S)
+            await _check_live_group(context)
     await _until_expired(context)
     node = cluster.world.rng("a week later").choice(cluster.nodes)
     node.stop()
@@ -83,6 +92,15 @@ async def let_a_week_pass(context: Context) -> None:
     await cluster.ready()
     await _until_expired(context)
     context.model.count("idle offsets, producers and transactional ids expire")
+
+
+async def _check_live_group(context: Context) -> None:
+    async with context.client() as client:
+        await client.refresh([TOPIC])
+        offsets = await committed_offsets(client, LIVE_GROUP)
+    context.model.count("a live group keeps its offsets")
+    if offsets != {WHERE: 1}:
+        raise Violation(f"after a week, the live group {LIVE_GROUP} has the offsets {offsets}")
 
 
 async def _until_expired(context: Context) -> None:
