@@ -3,7 +3,7 @@
 - An epoch has one leader. It has all committed records, and so has every member of the ISR or the
   ELR (KIP-966), unless a fault has destroyed them there.
 - A replica that has lost its end does not lead while an intact one is eligible.
-- A replica on a replaced disk does not lead while another one has kept its disk.
+- A replica on a replaced disk does not lead while another has kept its disk, or caught up.
 - A replica that was damaged after a clean stop loses its eligibility. It fetches a lost end again
   before it joins the ISR, and keeps a gap.
 - Damage to one partition costs no other partition an eligible replica.
@@ -166,7 +166,7 @@ class Elections:
             history.count("an emptied replica leads only if all others are emptied too")
             for node_id in history.state.replicas & history.replicas.keys():
                 other = history.replicas[node_id]
-                if not other.was_emptied and other.files.end_offset > end_offset:
+                if not other.is_emptied and other.files.end_offset > end_offset:
                     raise Violation(f"{what}. Its disk was replaced, and {other} has records")
         history.count("a replica that has lost its end leads only as the last resort")
         before = max((each for each in self._eligible if each < epoch), default=-1)

@@ -282,7 +282,7 @@ class Replicas(Observer):
             replica.is_suspect, replica.is_bystander = True, False
             forget_losses(replica)
         for replica in lost:
-            replica.is_emptied = replica.was_emptied = True
+            replica.is_emptied = True
 
     def note_side_damage(self, node: Node, kind: str) -> None:
         """Note that a stopped node's side files of this kind are damaged."""
