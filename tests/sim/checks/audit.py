@@ -65,11 +65,18 @@ OF_FEATURES = expected(
     "removal: a cancelled move's copy is deleted",
     "removal: a deleted topic's log is deleted",
     "removal: a move replaces the log",
+    "removal: a start removes what a crash has left",
     "removal: compaction replaces segments",
     "removal: deleted files are removed after the delay",
     "removal: retention deletes a segment",
     "removal: the metadata before a snapshot are deleted",
 ) | expected("a committed record is removed only for a reason", kinds=("internal",))
+OF_REPLICATED_FEATURES = expected(
+    "removal: a fetched snapshot replaces the metadata log",
+    "removal: a follower starts over at its leader's start",
+    "removal: a follower truncates",
+    "removal: a reassigned replica is deleted",
+)
 OF_TRANSACTIONS = expected(
     "a new producer gets a higher epoch",
     "a fenced producer is refused",

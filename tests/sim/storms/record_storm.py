@@ -138,6 +138,7 @@ class RecordStorm(Storm):
         if "group.version" in RELEASES[self.release].features:
             wanted |= audit.expected("operator: converts a group's protocol")
         if self.nodes > 1:
+            wanted |= audit.OF_REPLICATED_FEATURES
             voters = replace(self, features=(MISTAKES,)).voters
             wanted |= audit.expected(*(f"fault: {each}" for each in kinds_with(len(voters))))
         return wanted
@@ -169,6 +170,7 @@ class RecordStorm(Storm):
             "a deleted topic is not listed",
             "a new topic is empty",
             "an idle cluster is quiet",
+            "removal: recovery truncates at an invalid batch",
         )
         if self.nodes > 1:
             wanted |= audit.of_replicas(*kinds) | audit.expected("the metadata logs agree")
