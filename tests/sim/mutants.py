@@ -280,6 +280,12 @@ MUTANTS = [
         storm="consumers",
     ),
     Mutant(
+        "the offsets of a live group expire",
+        "kbroker/broker/coordinators/group/committed_offsets.py",
+        "if group.is_subscribed_to(topic):",
+        "if False:",
+    ),
+    Mutant(
         "a consumer group loses its offsets when it is loaded",
         "kbroker/broker/coordinators/group/shard.py",
         "        self.dispatch.on_loaded(now)\n",
