@@ -30,6 +30,11 @@ class Fact:
         self.acknowledged = value
         self._in_doubt: list[object] = []
 
+    @property
+    def is_certain(self) -> bool:
+        """Return whether only the acknowledged value would pass a check."""
+        return all(each == self.acknowledged for each in self._in_doubt)
+
     async def change(self, value: object, request: Awaitable[object]) -> None:
         """Wait for a request that sets the value, and raises an error unless it has done so."""
         self._in_doubt.append(value)

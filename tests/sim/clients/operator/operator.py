@@ -88,7 +88,8 @@ class Operator:
                 if trio.current_time() > deadline_s:
                     raise Violation(f"on {node.name}, {what}")
                 await trio.sleep(1)
-            self._context.model.count("a broker reports the operator's changes")
+            certain = sum(each.is_certain for each in (*self._settings.facts, *self._topics.facts))
+            self._context.model.count("a broker reports the operator's changes", times=certain)
         await self._check_offset()
 
     async def _check_offset(self) -> None:

@@ -47,6 +47,7 @@ class Settings:
         self._quota = Fact(f"the quota of {USER}", None)
         self._iterations = Fact(f"the credential of {USER}", None)
         self._has_acl = Fact(f"the existence of the ACL of {USER}", False)
+        self.facts = (self._level, self._quota, self._iterations, self._has_acl)
         self.actions = {"changes a quota": self._change_quota, "changes a user": self._change_user}
         if FEATURE in context.release.features:
             self.actions["changes a feature"] = self._change_feature

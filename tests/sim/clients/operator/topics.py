@@ -54,6 +54,7 @@ class Topics:
         self._compacts = self._rng.random() < 0.3
         self._configs = Fact(f"the config of {TOPIC}", self._new_configs())
         self._partitions = Fact(f"the number of partitions of {TOPIC}", 1)
+        self.facts = (self._configs, self._partitions)
         self.actions = {
             "changes a topic's config": self._change_configs,
             "adds a partition": self._add_partition,
