@@ -10,7 +10,8 @@ ROOT = Path(__file__).parents[4]
 NAMES = """
     assignments authentication authorizer broker check cleaner config.dynamic connection control
     controller.active controller.controller controller.driver controller.replication
-    controller.state.automatic_elections flusher groups image logs metadata metadata_log.log
+    controller.state.automatic_elections controller.state.emptied_replicas
+    flusher groups image logs metadata metadata_log.log
     metadata_log.snapshots moves partition publisher quorum registration registry registry.store
     replication requests server share storage.aside storage.log storage.log_dir storage.log_opening
     storage.offset_checkpoints storage.producer_state storage.recovery storage.segment_loading
