@@ -59,7 +59,10 @@ class ConsumerStorm(GroupStorm):
 
     def settings_of(self, node_id: int) -> dict[str, str]:
         return super().settings_of(node_id) | {
-            "group.coordinator.rebalance.protocols": ",".join(("classic", self.PROTOCOL)),
+            # The operator converts a classic group to a consumer group.
+            "group.coordinator.rebalance.protocols": ",".join(
+                sorted({"classic", "consumer", self.PROTOCOL})
+            ),
             "group.consumer.min.heartbeat.interval.ms": "1",
             "group.consumer.heartbeat.interval.ms": str(round(HEARTBEAT_S * 1000)),
             "group.consumer.min.session.timeout.ms": "1",
