@@ -149,7 +149,9 @@ def test_each_transaction_times_out_from_its_own_first_partition(version):
         now = coordinator.now = Now(timer_ms + TIMEOUT_MS, started_ms + TIMEOUT_MS)
         assert len(coordinator.join(producer, ("t", 1)).partitions) == 2
         assert not coordinator.shard.is_overdue(NAME, now)
-        assert coordinator.shard.is_overdue(NAME, Now(now.timer_ms + 1, now.wall_ms + 1))
+        # Either clock is enough by itself.
+        assert coordinator.shard.is_overdue(NAME, Now(now.timer_ms, now.wall_ms + 1))
+        assert coordinator.shard.is_overdue(NAME, Now(now.timer_ms + 1, now.wall_ms))
         producer = coordinator.end(producer, is_commit=True)
         coordinator.complete()
 
