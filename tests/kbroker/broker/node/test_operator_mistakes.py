@@ -302,7 +302,7 @@ def test_a_node_that_cannot_vote_is_not_added_to_the_voters(
     simulate(story, nodes=3, settings=dynamic, prepare=format_dynamic)
 
 
-def test_of_two_simultaneous_requests_for_a_running_controller_one_adds_it():
+def test_two_simultaneous_requests_add_a_running_controller_only_once():
     async def story(cluster):
         await cluster.ready()
         await trio.sleep(2)
