@@ -72,6 +72,7 @@ def _decide_addition(
     if offer is None:
         raise RequestError(
             ErrorCode.REQUEST_TIMED_OUT,
+            # Kafka's text lacks the voter too.
             "Aborted add voter operation for since API_VERSIONS returned an error "
             "BROKER_NOT_AVAILABLE",
         )

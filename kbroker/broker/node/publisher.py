@@ -6,7 +6,8 @@ These may see metadata that are ahead of the logs, as clients of Apache Kafka ma
 
 No partition is touched before the image has this process's own registration. Until then the image
 may be any state of the past, and the logs on disk may be far newer. A node without the broker role
-never registers.
+never registers. Nor may a restarted broker lead in its old epoch: a crash may have cost the log its
+tail, and truncation by epoch could not detect new records at those offsets.
 
 Source: BrokerMetadataPublisher.
 """
