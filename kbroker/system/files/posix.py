@@ -11,6 +11,7 @@ import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
+from . import nowait
 from .errors import NO_DIRECTORY_SYNC, NO_LOCKS, UNSUPPORTED, requiring
 
 if TYPE_CHECKING:
@@ -24,7 +25,6 @@ O_NOFOLLOW: Final = os.O_NOFOLLOW
 O_NONBLOCK: Final = os.O_NONBLOCK
 UNLOCKS_LATE: bool = False  # whether a lock can outlast its process or its descriptor
 
-_RWF_NOWAIT = getattr(os, "RWF_NOWAIT", 0)
 _PROBE_BYTES: Final = 128 * 1024  # the kernel's read-ahead unit, cached as a whole
 _BUFFERS_MAX: Final = 64  # per call; Linux allows 1024
 _LINUX_FLOCK: Final = struct.Struct("hhqqi0q")  # type, whence, start, length, pid
@@ -93,13 +93,13 @@ def sync_file_system(fd: int) -> None:
 
 def is_resident(fd: int, position: int, size: int) -> bool:
     """Return False if a sample of the range's pages shows that it is not all in the page cache."""
-    if not _RWF_NOWAIT:
+    if (read := nowait.reader()) is None:
         return True
-    probe = [bytearray(1)]
+    probe = bytearray(1)
     last = position + size - 1
     for at in (*range(position, last, _PROBE_BYTES), last):
         try:
-            os.preadv(fd, probe, at, _RWF_NOWAIT)
+            read(fd, probe, at)
         except BlockingIOError:
             return False
         except OSError:
@@ -109,12 +109,12 @@ def is_resident(fd: int, position: int, size: int) -> bool:
 
 def read_resident(fd: int, position: int, size: int) -> bytes | bytearray | None:
     """Read the whole range, or return None if the system says that this would wait for the disk."""
-    if not _RWF_NOWAIT:
-        read = os.pread(fd, size, position)
-        return read if len(read) == size else None
+    if (read := nowait.reader()) is None:
+        content = os.pread(fd, size, position)
+        return content if len(content) == size else None
     chunk = bytearray(size)
     try:
-        got = os.preadv(fd, [chunk], position, _RWF_NOWAIT)
+        got = read(fd, chunk, position)
     except OSError:
         return None  # it would wait, or cannot tell
     return chunk if got == size else None

@@ -1,5 +1,6 @@
 """The contract of `kbroker.system.files`, on the system that runs the tests."""
 
+import errno
 import ntpath
 import os
 import subprocess
@@ -35,6 +36,33 @@ def test_bytes_are_written_and_read_unchanged_at_their_positions(opened, tmp_pat
     assert files.write_at(fd, EVERY_BYTE, 3) == len(EVERY_BYTE)
     files.sync(fd)
     assert files.read_at(fd, 1000, 0) == bytes(3) + EVERY_BYTE == (tmp_path / "f").read_bytes()
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux reads without waiting")
+@pytest.mark.parametrize("lacks_flag", [False, True])
+def test_a_range_that_is_not_in_the_page_cache_is_not_read(
+    opened, monkeypatch, request, lacks_flag
+):
+    from kbroker.system.files import nowait
+
+    if lacks_flag:  # as conda-forge's Python does
+        monkeypatch.delattr(os, "RWF_NOWAIT", raising=False)
+    nowait.reader.cache_clear()
+    request.addfinalizer(nowait.reader.cache_clear)
+    fd, position = opened(), 5 << 30  # beyond 32 bits
+    files.write_at(fd, EVERY_BYTE, position)
+    files.sync(fd)
+    try:
+        nowait.reader()(fd, bytearray(1), position)
+    except OSError as error:
+        if error.errno != errno.EOPNOTSUPP:
+            raise
+        pytest.skip("this file system cannot tell what is cached")
+    assert files.is_resident(fd, position, len(EVERY_BYTE))
+    assert files.read_resident(fd, position, len(EVERY_BYTE)) == EVERY_BYTE
+    assert files.read_resident(fd, position, 0) == b""
+    with pytest.raises(OSError, match="Bad file descriptor"):
+        nowait.reader()(-1, bytearray(1), 0)
 
 
 def test_a_descriptor_for_appending_writes_behind_what_others_wrote(opened, tmp_path):
