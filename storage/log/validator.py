@@ -4,13 +4,12 @@ Kafka's UnifiedLog.analyzeAndValidateRecords and LogValidator. Every record of a
 validated, and the header's largest timestamp is set from the records: some clients write the last
 one there. A coordinator's records are read only if a setting needs it.
 
-A batch of ordinary size is validated in one step. A larger one is streamed through a window, which
-goes on from what that step has decompressed.
+A batch of ordinary size is validated in one step, and a larger one is streamed through a window.
+The framing of its stream tells which it is, before anything is decompressed.
 """
 
 from __future__ import annotations
 
-from itertools import chain
 from typing import TYPE_CHECKING
 
 from kbroker.storage.append_origin import Origin
@@ -43,6 +42,7 @@ from kbroker.storage.record.batch import (
 )
 from kbroker.storage.record.compression import Codec, batch_error, codec_of, pieces
 from kbroker.storage.record.crc import crc32c
+from kbroker.storage.record.expected_size import expected_bytes
 from kbroker.storage.record.recompression import recompress, step_bytes
 from kbroker.storage.record.record import RECORD_BYTES_MAX, up_to_oversized
 from kbroker.storage.record.scanning import MALFORMED, check, invalid_record, scanner
@@ -55,7 +55,7 @@ if TYPE_CHECKING:
     from kbroker.storage.record.scanner import Checked, Rejected, Rules
     from kbroker.turns.steps import Steps
 
-# A batch is of ordinary size if it decompresses to fewer bytes, in under ENTRIES_A_STEP pieces.
+# A batch is of ordinary size if it decompresses to at most this, in under ENTRIES_A_STEP pieces.
 ORDINARY_BYTES = 1 << 20
 
 LOG_APPEND_TIME = "LogAppendTime"
@@ -105,9 +105,10 @@ class ValidatedBatch:
 def validate(
     view: memoryview, config: LogConfig, now_ms: int, origin: Origin = Origin.CLIENT
 ) -> ValidatedBatch:
-    """Validate a batch without a pause. Raises the errors of `validate_in_steps`."""
+    """Validate a batch without a pause. Raises the errors of `validate_if_ordinary`."""
     if origin is _CLIENT:
-        return at_once(validate_in_steps(view, config, now_ms))
+        ordinary = validate_if_ordinary(view, config, now_ms)
+        return ordinary or at_once(validate_in_steps(view, config, now_ms))
     header = _checked_header(view, config, origin)
     if origin is Origin.VERBATIM:
         return ValidatedBatch(view, header, origin)
@@ -126,8 +127,8 @@ def validate(
     return _stamped(view, header, config, now_ms, header.max_timestamp, origin)
 
 
-def validate_in_steps(view: memoryview, config: LogConfig, now_ms: int) -> Steps[ValidatedBatch]:
-    """Validate a client's batch. If one step is not enough, the others no longer use `view`.
+def validate_if_ordinary(view: memoryview, config: LogConfig, now_ms: int) -> ValidatedBatch | None:
+    """Validate a client's batch in one step, or return None if it needs `validate_in_steps`.
 
     Raises CorruptBatch, InvalidRecord, InvalidTimestamp, RecordTooLarge or UnsupportedCompression,
     in Kafka's order of checks. The Produce handler makes the checks that do not depend on the log,
@@ -135,42 +136,56 @@ def validate_in_steps(view: memoryview, config: LogConfig, now_ms: int) -> Steps
     """
     header = _checked_header(view, config, _CLIENT)
     is_rebuilt = config.compression_type != PRODUCER and _has_other_codec(header, config)
-    rules = base, earliest, latest, needs_key = _rules(header, config, now_ms)
-    work_bytes = header.length
-    content: bytes | bytearray
+    weight = _recompression_weight(config) if is_rebuilt else 1
+    content = _ordinary_payload(view, header, config, is_rebuilt, ORDINARY_BYTES // weight)
+    if content is None:
+        return None
+    base, earliest, latest, needs_key = _rules(header, config, now_ms)
     try:
-        if header.attributes & CODEC_MASK or header.length >= ORDINARY_BYTES or view.readonly:
-            view = memoryview(bytearray(view))
-            content, rest = _start_of_payload(view, header, config, is_rebuilt)
-            work_bytes += len(content)
-        else:
-            content, rest = view[HEADER:].tobytes(), None
-        if rest is None:
-            checked = check(content, header.record_count, base, earliest, latest, needs_key)
-        else:
-            yield
-            found, content = chain([content], rest), bytearray()
-            stream = _copied(found, content) if is_rebuilt else found
-            checked = yield from _check_pieces(stream, header, config, rules)
+        checked = check(content, header.record_count, base, earliest, latest, needs_key)
+    except MALFORMED as error:
+        raise invalid_record(error) from error
+    max_timestamp, is_sequential = _accepted(checked, header, config, now_ms, is_rebuilt)
+    work_bytes = (header.length + (len(content) if header.attributes & CODEC_MASK else 0)) * weight
+    if is_rebuilt:
+        if not is_sequential or header.attributes & TIMESTAMP_TYPE_MASK:
+            return None  # each record must be encoded again, which is slow
+        view = at_once(_rebuild(content, header, config, is_sequential))
+        header = BatchHeader(view)
+    elif view.readonly:
+        view = memoryview(bytearray(view))
+    return _stamped(view, header, config, now_ms, max_timestamp, _CLIENT, work_bytes)
+
+
+def validate_in_steps(view: memoryview, config: LogConfig, now_ms: int) -> Steps[ValidatedBatch]:
+    """Validate a client's batch for which `validate_if_ordinary` has returned None.
+
+    That has checked the header and the CRC. Raises its other errors.
+    """
+    # Not at the top: most brokers never need it.
+    from kbroker.storage.record.stream_check import WINDOW_BYTES, Window, check_stream
+
+    header = BatchHeader(view)
+    is_rebuilt = config.compression_type != PRODUCER and _has_other_codec(header, config)
+    bytes_max = config.max_decompressed_message_bytes if header.is_compressed else RECORD_BYTES_MAX
+    rules = _rules(header, config, now_ms)
+    content = bytearray()
+    try:
+        # Pieces of the window's size stay in the CPU's cache while they are copied and checked.
+        found = _pieces(view, header, config, is_rebuilt, WINDOW_BYTES)
+        window = Window(_copied(found, content) if is_rebuilt else found)
+        checked = yield from check_stream(window, header.record_count, bytes_max, rules)
     except CompressionError as error:
         raise batch_error(error, config.max_decompressed_batch_bytes) from error
     except MALFORMED as error:
         raise invalid_record(error) from error
-    max_timestamp, is_sequential, rejected, _ = checked
-    if header.attributes & TIMESTAMP_TYPE_MASK:
-        max_timestamp = _check_stamped_records(rejected, header, config, now_ms)
-    elif rejected:
-        raise _rejected_records(checked, config, now_ms)
-    elif max_timestamp > INT64_MAX:
-        raise InvalidRecord(f"timestamp {max_timestamp} is out of range")
-    if not is_sequential and header.is_compressed and not is_rebuilt:
-        raise InvalidRecord("the offset deltas of compressed records must be 0, 1, 2, ...")
+    max_timestamp, is_sequential = _accepted(checked, header, config, now_ms, is_rebuilt)
     if is_rebuilt:
-        codec = _CODECS[config.compression_type]
-        work_bytes *= ORDINARY_BYTES // step_bytes(codec, compression_level(config, codec))
         view = yield from _rebuild(content, header, config, is_sequential)
         header = BatchHeader(view)
-    return _stamped(view, header, config, now_ms, max_timestamp, _CLIENT, work_bytes)
+    elif view.readonly:
+        view = memoryview(bytearray(view))
+    return _stamped(view, header, config, now_ms, max_timestamp, _CLIENT)
 
 
 def _stamped(
@@ -271,39 +286,50 @@ def _check_producer(header: BatchHeader) -> None:
 # Records.
 
 
-def _start_of_payload(
-    view: memoryview, header: BatchHeader, config: LogConfig, is_rebuilt: bool
-) -> tuple[bytes, Iterator[bytes] | None]:
-    """Return a payload of ordinary size and None, or a larger one's start and its further pieces.
+def _ordinary_payload(
+    view: memoryview, header: BatchHeader, config: LogConfig, is_rebuilt: bool, bytes_max: int
+) -> bytes | None:
+    """Return the payload, or None if it is too much for one step. Raises InvalidRecord."""
+    stream, codec_id = view[HEADER:], header.attributes & CODEC_MASK
+    if not codec_id:
+        return stream.tobytes() if len(stream) <= bytes_max else None
+    if len(stream) > bytes_max or expected_bytes(codec_id, stream) > bytes_max:
+        return None
+    found, size = [], 0
+    try:
+        for piece in _pieces(view, header, config, is_rebuilt, bytes_max + 1):
+            found.append(piece)
+            size += len(piece)
+            if size > bytes_max or len(found) == ENTRIES_A_STEP:
+                return None  # its framing has understated it
+    except CompressionError as error:
+        raise batch_error(error, config.max_decompressed_batch_bytes) from error
+    if (record_bytes_max := config.max_decompressed_message_bytes) < RECORD_BYTES_MAX:
+        _, count = up_to_oversized(found, header.record_count, record_bytes_max)
+        if count < header.record_count:
+            raise oversized(count, record_bytes_max)
+    return b"".join(found)
+
+
+def _pieces(
+    view: memoryview, header: BatchHeader, config: LogConfig, is_rebuilt: bool, piece_bytes: int
+) -> Iterator[bytes]:
+    """Return the pieces of a batch's payload, which raise CompressionError.
 
     kbroker.max.decompressed.batch.bytes limits the batch only if it must be in memory at once: for
-    recompression, or later for the cleaner. Raises CompressionError and InvalidRecord.
+    recompression, or later for the cleaner.
     """
     codec = codec_of(header.attributes & CODEC_MASK)
     limit = config.max_decompressed_batch_bytes
     is_limited = codec and (is_rebuilt or config.compacts)
-    found = pieces(codec, view[HEADER:], limit if is_limited else INT64_MAX, block_bytes_max=limit)
-    start, size = [], 0
-    for piece in found:
-        start.append(piece)
-        size += len(piece)
-        if size >= ORDINARY_BYTES or len(start) == ENTRIES_A_STEP:
-            return b"".join(start), found
-    if codec and (record_bytes_max := config.max_decompressed_message_bytes) < RECORD_BYTES_MAX:
-        _, count = up_to_oversized(start, header.record_count, record_bytes_max)
-        if count < header.record_count:
-            raise oversized(count, record_bytes_max)
-    return b"".join(start), None
+    max_bytes = limit if is_limited else INT64_MAX
+    return pieces(codec, view[HEADER:], max_bytes, block_bytes_max=limit, piece_bytes=piece_bytes)
 
 
-def _check_pieces(
-    found: Iterator[bytes], header: BatchHeader, config: LogConfig, rules: Rules
-) -> Steps[Checked]:
-    # Not at the top: most brokers never need it.
-    from kbroker.storage.record.stream_check import Window, check_stream
-
-    bytes_max = config.max_decompressed_message_bytes if header.is_compressed else RECORD_BYTES_MAX
-    return check_stream(Window(found), header.record_count, bytes_max, rules)
+def _recompression_weight(config: LogConfig) -> int:
+    """Return how many times a recompressed byte counts, so that one step uses up a turn."""
+    codec = _CODECS[config.compression_type]
+    return max(ORDINARY_BYTES // step_bytes(codec, compression_level(config, codec)), 1)
 
 
 def _copied(found: Iterator[bytes], content: bytearray) -> Iterator[bytes]:
@@ -329,6 +355,25 @@ def _allowed_timestamps(config: LogConfig, now_ms: int) -> tuple[int, int]:
     # In Kafka, an age beyond 64 bits wraps around, and so exceeds the limit for the future.
     is_limited = after_max_ms != INT64_MAX or before_max_ms != INT64_MAX
     return now_ms - before_max_ms if is_limited else INT64_MIN, now_ms + after_max_ms
+
+
+def _accepted(
+    checked: Checked, header: BatchHeader, config: LogConfig, now_ms: int, is_rebuilt: bool
+) -> tuple[int, bool]:
+    """Return the records' largest timestamp, and whether their offset deltas are 0, 1, 2, ...
+
+    Raises InvalidRecord or InvalidTimestamp, which list any rejected records.
+    """
+    max_timestamp, is_sequential, rejected, _ = checked
+    if header.attributes & TIMESTAMP_TYPE_MASK:
+        max_timestamp = _check_stamped_records(rejected, header, config, now_ms)
+    elif rejected:
+        raise _rejected_records(checked, config, now_ms)
+    elif max_timestamp > INT64_MAX:
+        raise InvalidRecord(f"timestamp {max_timestamp} is out of range")
+    if not is_sequential and header.is_compressed and not is_rebuilt:
+        raise InvalidRecord("the offset deltas of compressed records must be 0, 1, 2, ...")
+    return max_timestamp, is_sequential
 
 
 def _rejected_records(checked: Checked, config: LogConfig, now_ms: int) -> InvalidRecord:

@@ -37,12 +37,11 @@ GZIP_LEVEL_DEFAULT = -1
 LZ4_LEVEL_DEFAULT = 9
 ZSTD_LEVEL_DEFAULT = 3
 
-_SNAPPY_MAGIC = b"\x82SNAPPY\x00"
-_SNAPPY_HEADER = _SNAPPY_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"  # version 1, readable by 1
+SNAPPY_MAGIC = b"\x82SNAPPY\x00"
+SNAPPY_HEADER = SNAPPY_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"  # version 1, readable by 1
 _SNAPPY_CHUNK_BYTES = 32 * 1024
 _SNAPPY_RATIO_MAX = 22  # at best, 3 bytes expand to 64
 _SNAPPY_READ_BYTES = 2 * 1024  # SnappyCompression's read size on SnappyInputStream
-_READ_BYTES = 1 << 20
 
 _GZIP_HEADER = struct.Struct("<HBB6x")
 _GZIP_MAGIC = 0x8B1F
@@ -122,19 +121,21 @@ def pieces(
     *,
     checks_lz4_header: bool = True,
     block_bytes_max: int | None = None,
+    piece_bytes: int = 1 << 20,
 ) -> Iterator[bytes]:
     """Decompress `data` lazily in pieces, so that a reader can stop early.
 
-    Raises CompressionError if the stream is corrupt or truncated, or exceeds `max_bytes`. A snappy
-    block is one piece whatever its size, so `block_bytes_max` can limit it further. Work that
-    gives no content yields empty pieces, so that the reader can pause.
+    Raises CompressionError if the stream is corrupt or truncated, or exceeds `max_bytes`. A piece
+    has at most `piece_bytes`, but a block of lz4 or snappy is one piece whatever its size.
+    `block_bytes_max` can limit that of snappy further. Work that gives no content yields empty
+    pieces, so that the reader can pause.
     """
     match codec:
         case Codec.NONE:
-            starts = range(0, len(data), _READ_BYTES)
-            return _bounded((bytes(data[at : at + _READ_BYTES]) for at in starts), max_bytes)
+            starts = range(0, len(data), piece_bytes)
+            return _bounded((bytes(data[at : at + piece_bytes]) for at in starts), max_bytes)
         case Codec.GZIP:
-            return _decompress_gzip(data, max_bytes)
+            return _decompress_gzip(data, max_bytes, piece_bytes)
         case Codec.SNAPPY:
             return _decompress_snappy(data, max_bytes, min(max_bytes, block_bytes_max or max_bytes))
         case Codec.LZ4:
@@ -143,7 +144,7 @@ def pieces(
             found = lz4_frame.blocks(memoryview(data), checks_header=checks_lz4_header)
             return _bounded(found, max_bytes)
         case Codec.ZSTD:
-            return _decompress_zstd(data, max_bytes)
+            return _decompress_zstd(data, max_bytes, piece_bytes)
 
 
 def codec_of(codec_id: int) -> Codec:
@@ -174,18 +175,18 @@ def _bounded(found: Iterable[bytes], max_bytes: int) -> Iterator[bytes]:
         yield piece
 
 
-def _decompress_gzip(data: Buffer, max_bytes: int) -> Iterator[bytes]:
+def _decompress_gzip(data: Buffer, max_bytes: int, piece_bytes: int) -> Iterator[bytes]:
     """Decompress members until no valid header follows, as Java's GZIPInputStream does."""
     remaining = max_bytes
     source = memoryview(data)
-    position, input_bytes = _end_of_gzip_header(source), _READ_BYTES
+    position, input_bytes = _end_of_gzip_header(source), piece_bytes
     while True:
         member = zlib.decompressobj(-zlib.MAX_WBITS)
         crc = size = 0
         while not member.eof:
             pending = source[position : position + input_bytes]
             try:
-                piece = member.decompress(pending, min(remaining + 1, _READ_BYTES))
+                piece = member.decompress(pending, min(remaining + 1, piece_bytes))
             except zlib.error as error:
                 raise CompressionError(f"gzip: {error}") from error
             if not (piece or pending or member.eof):
@@ -198,7 +199,7 @@ def _decompress_gzip(data: Buffer, max_bytes: int) -> Iterator[bytes]:
             yield piece
             unread = member.unused_data if member.eof else member.unconsumed_tail
             position += len(pending) - len(unread)
-            if input_bytes < _READ_BYTES:
+            if input_bytes < piece_bytes:
                 input_bytes *= 2
         behind = source[position:]
         if len(behind) < _GZIP_TRAILER.size:
@@ -242,7 +243,7 @@ def _compress_snappy(data: Buffer) -> bytes:
     import snappy
 
     view = memoryview(data)
-    out = [_SNAPPY_HEADER]
+    out = [SNAPPY_HEADER]
     for start in range(0, len(view), _SNAPPY_CHUNK_BYTES):
         chunk: bytes = snappy.compress(bytes(view[start : start + _SNAPPY_CHUNK_BYTES]))
         out.append(len(chunk).to_bytes(4, "big"))
@@ -253,23 +254,23 @@ def _compress_snappy(data: Buffer) -> bytes:
 def _decompress_snappy(data: Buffer, max_bytes: int, block_bytes_max: int) -> Iterator[bytes]:
     """Decompress chunks until no chunk length is left, as SnappyInputStream does."""
     view = memoryview(data)
-    if view[:8] != _SNAPPY_MAGIC:
+    if view[:8] != SNAPPY_MAGIC:
         yield _decompress_snappy_block(view, block_bytes_max)
         return
     remaining = max_bytes
     of_this_read = 0  # bytes
-    position = len(_SNAPPY_HEADER)
+    position = len(SNAPPY_HEADER)
     size = len(view)
     if position > size:
         raise CompressionError("snappy: the stream ends inside its header")
     while position + 4 <= size:
         start = position + 4
-        if view[position:start] == _SNAPPY_MAGIC[:4]:
+        if view[position:start] == SNAPPY_MAGIC[:4]:
             # Concatenated streams repeat the header between chunks.
-            end = position + len(_SNAPPY_HEADER)
+            end = position + len(SNAPPY_HEADER)
             if end > size:
                 raise CompressionError("snappy: the stream ends inside its header")
-            if view[position : position + 8] == _SNAPPY_MAGIC:
+            if view[position : position + 8] == SNAPPY_MAGIC:
                 version = int.from_bytes(view[position + 8 : position + 12], "big", signed=True)
                 if version < 1:
                     raise CompressionError(f"snappy: unsupported stream version {version}")
@@ -326,14 +327,14 @@ def _compress_lz4(data: Buffer, level: int) -> bytes:
     return library().compress_frame(data, native_level)
 
 
-def _decompress_zstd(data: Buffer, max_bytes: int) -> Iterator[bytes]:
+def _decompress_zstd(data: Buffer, max_bytes: int, piece_bytes: int) -> Iterator[bytes]:
     import zstandard
 
     remaining = max_bytes
     try:
         yield from _check_zstd_complete(memoryview(data))
         with zstandard.ZstdDecompressor().stream_reader(data, read_across_frames=True) as reader:
-            while piece := reader.read(min(remaining + 1, _READ_BYTES)):
+            while piece := reader.read(min(remaining + 1, piece_bytes)):
                 remaining -= len(piece)
                 if remaining < 0:
                     raise _too_large(max_bytes)

@@ -22,17 +22,17 @@ _MAGIC = b"\x04\x22\x4d\x18"
 _VERSION = 0x40
 _VERSION_MASK = 0xC0
 _INDEPENDENT_BLOCKS = 0x20
-_BLOCK_CHECKSUMS = 0x10
-_CONTENT_SIZE = 0x08
+BLOCK_CHECKSUMS = 0x10
+CONTENT_SIZE = 0x08
 _CONTENT_CHECKSUM = 0x04
 _RESERVED = 0x03
-_BLOCK_BYTES_MAX = {0x40: 1 << 16, 0x50: 1 << 18, 0x60: 1 << 20, 0x70: 1 << 22}
+BLOCK_BYTES_MAX = {0x40: 1 << 16, 0x50: 1 << 18, 0x60: 1 << 20, 0x70: 1 << 22}
 
 
 def blocks(view: memoryview, *, checks_header: bool = True) -> Iterator[bytes]:
     """Yield the first frame's decompressed blocks. Raises CompressionError if corrupt."""
     flags, block_bytes_max, position = _read_header(view, checks_header)
-    has_checksums = flags & _BLOCK_CHECKSUMS
+    has_checksums = flags & BLOCK_CHECKSUMS
     decompress = library().decompress_block
     while True:
         start = position + 4
@@ -74,10 +74,10 @@ def _read_header(view: memoryview, checks_checksum: bool) -> tuple[int, int, int
         raise CompressionError(f"lz4: unknown flags {flags:#x} of a frame")
     if not flags & _INDEPENDENT_BLOCKS:
         raise CompressionError("lz4: blocks that depend on each other are not supported")
-    block_bytes_max = _BLOCK_BYTES_MAX.get(block_size)
+    block_bytes_max = BLOCK_BYTES_MAX.get(block_size)
     if block_bytes_max is None:
         raise CompressionError(f"lz4: unknown block size {block_size:#x} of a frame")
-    end = 14 if flags & _CONTENT_SIZE else 6
+    end = 14 if flags & CONTENT_SIZE else 6
     if len(view) <= end:
         raise CompressionError("lz4: the stream ends early")
     if checks_checksum and view[end] != _header_checksum(bytes(view[4:end])):

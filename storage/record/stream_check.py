@@ -20,11 +20,13 @@ if TYPE_CHECKING:
 
     from .scanner import Checked, Rejected, Rules
 
+WINDOW_BYTES = 128 * 1024
+
 
 class Window:
     """The part of a payload that is in memory. `at` is the position to read in `content`."""
 
-    def __init__(self, pieces: Iterator[bytes], size_bytes: int = 128 * 1024) -> None:
+    def __init__(self, pieces: Iterator[bytes], size_bytes: int = WINDOW_BYTES) -> None:
         self.size_bytes = size_bytes  # at least 26, for a record's fields before its key
         self.content = b""
         self.at = 0  # beyond the content after a long field, until the next `fill`

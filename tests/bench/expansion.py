@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import time
+from contextlib import ExitStack
 from statistics import median
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit import request_for
+from kbroker.compat.raw import RawClient
 from kbroker.storage.record.builder import BatchBuilder, NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.storage.record.varint import append_varint
@@ -32,10 +36,12 @@ TOPIC = "bench-expansion"
 PARTITIONS = 10
 PRODUCE = 7  # the first version with zstd
 WARM_UPS, MEASURED = 1, 3
+PRODUCERS = 12
+JSON_RECORDS = 25_000  # of 100 bytes
 
 
 def expansion(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """Send large records of zeros, and one record with millions of headers."""
+    """Send large records of zeros, one record with millions of headers, and batches of JSON."""
     now_ms = int(time.time() * 1000)
     zeros = [NewRecord(now_ms, None, bytes(900_000))] * sizes.expanded_records
     cases = {
@@ -47,7 +53,8 @@ def expansion(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> F
         with without_compiled_scanner(broker) as other:
             uncompiled = _measure(other, cases)
     return Findings(
-        {f"expansion.{name}": value for name, value in values.items()}
+        {"expansion.json.cpu": _cpu_of_producers(broker, _with_json(now_ms))}
+        | {f"expansion.{name}": value for name, value in values.items()}
         | {f"expansion.uncompiled.{name}": value for name, value in uncompiled.items()}
     )
 
@@ -58,6 +65,31 @@ def _with_headers(timestamp: int, count: int) -> bytes:
     builder = BatchBuilder()
     builder.append_copied(timestamp, content + bytes(2 * count))
     return builder.build(codec=Codec.ZSTD)
+
+
+def _with_json(timestamp: int) -> bytes:
+    orders = (
+        {"id": number, "customer": number * 7919 % 10_007, "status": "accepted", "note": "x" * 28}
+        for number in range(JSON_RECORDS)
+    )
+    records = [NewRecord(timestamp, None, json.dumps(each).encode()) for each in orders]
+    return build_batch(records, codec=Codec.ZSTD)
+
+
+def _cpu_of_producers(broker: BrokerProcess, batch: bytes) -> float:
+    """Return the broker's CPU time in ms for a batch from each of PRODUCERS, sent together."""
+    request, cpu_s, runs = request_for.produce(TOPIC, batch, acks=1), cpu_clock(broker.pid), []
+    with ExitStack() as stack:
+        clients = [
+            stack.enter_context(RawClient(broker.host, broker.port, admin.TIMEOUT_S))
+            for _ in range(PRODUCERS)
+        ]
+        for _ in range(WARM_UPS + MEASURED):
+            before_s = cpu_s()
+            for client, sent in [(each, each.send(request, PRODUCE)) for each in clients]:
+                _check(client.receive(sent, PRODUCE, ProduceResponse))
+            runs.append((cpu_s() - before_s) * 1000)
+    return median(runs[WARM_UPS:])
 
 
 def _measure(broker: BrokerProcess, cases: dict[str, list[bytes]]) -> dict[str, float]:
@@ -78,6 +110,10 @@ def _produce(broker: BrokerProcess, batches: list[bytes]) -> tuple[float, float]
     stall_ms, whole_ms, frame = longest_ping(
         broker, lambda client: client.send(request, PRODUCE), cpu_clock(broker.pid)
     )
-    if codes := error_codes(codec.decode(ProduceResponse, PRODUCE, frame, 4)):
-        raise ValueError(f"the Produce has failed with the error codes {set(codes)}")
+    _check(codec.decode(ProduceResponse, PRODUCE, frame, 4))
     return stall_ms, whole_ms
+
+
+def _check(response: ProduceResponse) -> None:
+    if codes := error_codes(response):
+        raise ValueError(f"the Produce has failed with the error codes {set(codes)}")

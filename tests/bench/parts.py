@@ -188,12 +188,13 @@ PARTS = {
         f"millisecond. The zeros are {_FULL.expanded_records} records of 900 kB for each of ten "
         f"partitions. The headers are {_FULL.expanded_headers:,} in one record. A stall is the "
         "broker's largest CPU time during one ping. A figure is the median of three requests, "
-        "after one to warm up.",
+        "after one to warm up. For JSON, twelve clients each send a batch of 2.5 MB at once.",
         (
             _row("expansion.zeros", "zeros: stall", "ms", 0, limit=100),
             _row("expansion.zeros.cpu", "zeros: CPU", "ms", 0),
             _row("expansion.headers", "headers: stall", "ms", 0, limit=100),
             _row("expansion.headers.cpu", "headers: CPU", "ms", 0),
+            _row("expansion.json.cpu", "JSON from twelve clients: CPU", "ms", 0),
             _row(
                 "expansion.uncompiled.zeros",
                 "zeros, no compiled scanner: stall",

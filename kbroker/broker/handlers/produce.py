@@ -5,7 +5,8 @@
    no task and no pause. An error fails only that partition (`requests/produce_errors.py`).
 3. The slow path takes over at the first batch that is large, needs a new segment, or comes after
    ORDINARY_BYTES of others in its connection's turn. It validates, rolls if due, and appends, with
-   pauses. Batches keep their order, because a connection takes no other request meanwhile.
+   pauses. A large batch first waits for one of the broker's slots, because it holds a decompressor.
+   Batches keep their order, because a connection takes no other request meanwhile.
 4. The response waits until `acks` is satisfied (`requests/delayed_produce.py`). With acks=0 there
    is none, and an error closes the connection.
 
@@ -38,7 +39,6 @@ from kbroker.broker.requests.produce_errors import (
     report_refusal,
     set_error,
 )
-from kbroker.broker.requests.produce_validations import advance, finished
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.transactional import (
     TOPIC_IDS_VERSION,
@@ -46,7 +46,7 @@ from kbroker.broker.requests.transactional import (
     verify_transaction,
 )
 from kbroker.storage.errors import InvalidRecord, RecordTooLarge, RollDue
-from kbroker.storage.log.validator import ORDINARY_BYTES, validate_in_steps
+from kbroker.storage.log.validator import ORDINARY_BYTES, validate_if_ordinary, validate_in_steps
 from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.produce import (
@@ -61,7 +61,6 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.delayed_produce import PendingAck
-    from kbroker.broker.requests.produce_validations import Validation
     from kbroker.broker.requests.services import RequestContext
     from kbroker.storage.log.validator import ValidatedBatch
     from kbroker.wire.messages.produce import PartitionProduceData, TopicProduceData
@@ -108,7 +107,8 @@ class _Waiting(NamedTuple):
     partition: Partition
     records: memoryview
     result: PartitionProduceResponse
-    validation: Validation | None  # if the fast path has begun it; it has its own copy
+    batch: ValidatedBatch | None  # if the fast path has validated it, and only a roll is due
+    is_large: bool  # if the fast path has found that out
 
 
 class _Produce:
@@ -172,21 +172,23 @@ class _Produce:
         """Append one partition's batch, or leave it for the slow path."""
         ctx, connection = self._ctx, self._ctx.connection
         result = PartitionProduceResponse(entry.index)
-        partition = validation = None
+        partition = batch = None
+        is_large = False
         try:
             partition = find_partition(topic, entry.index, ctx)
             records = check_append(entry.records, partition, self._request, ctx, self._verified)
             if not self._waiting and connection.validated_bytes < ORDINARY_BYTES:
-                validation = validate_in_steps(records, partition.log.config, self._now_ms)
-                if batch := advance(validation):  # one step is enough unless the batch is large
+                batch = validate_if_ordinary(records, partition.log.config, self._now_ms)
+                if batch is None:
+                    is_large = True
+                else:
                     connection.validated_bytes += batch.work_bytes
                     try:
                         self._append(partition, batch, result)
                         return result
                     except RollDue:
                         batch.batch = kept(batch.batch)  # the connection reuses its buffer
-                        validation = finished(batch)
-            self._waiting.append(_Waiting(topic, partition, kept(records), result, validation))
+            self._waiting.append(_Waiting(topic, partition, kept(records), result, batch, is_large))
         except Exception as error:
             if isinstance(error, InvalidRecord | RecordTooLarge):
                 connection.validated_bytes += ORDINARY_BYTES  # the most that it can have cost
@@ -204,7 +206,7 @@ class _Produce:
         try:
             for each in waiting:
                 try:
-                    batch = await self._validate(each, turns)
+                    batch = each.batch or await self._validate(each, turns)
                     append = partial(self._append_after_wait, each, batch)
                     try:
                         append()
@@ -222,15 +224,15 @@ class _Produce:
                 partition.request_flush(partition)
 
     async def _validate(self, waiting: _Waiting, turns: Turns) -> ValidatedBatch:
-        """Validate a batch in turns. One that must wait for a slot begins again afterwards."""
-
-        def begin() -> Validation:
-            config = waiting.partition.log.config  # as of the first step
-            return (yield from validate_in_steps(waiting.records, config, self._now_ms))
-
-        if waiting.validation is None:
+        """Validate a batch. A large one waits for a slot first, and then takes turns."""
+        records, partition = waiting.records, waiting.partition
+        if not waiting.is_large:
             await turns.step()
-        return await self._ctx.services.validations.finish(waiting.validation or begin(), begin)
+            if batch := validate_if_ordinary(records, partition.log.config, self._now_ms):
+                return batch
+        async with self._ctx.services.validations:
+            steps = validate_in_steps(records, partition.log.config, self._now_ms)
+            return await Turns(0).run(steps)
 
     def _append_after_wait(self, waiting: _Waiting, batch: ValidatedBatch) -> None:
         """Append a batch that has waited. Raises an error if its partition has changed."""

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, ClassVar, Protocol
 import trio
 
 from .memory import RequestMemory
-from .produce_validations import Validations
 from .refused_batches import RefusedBatches
 from .response_turns import Queue, ResponseTurns
 
@@ -112,7 +111,9 @@ class Services(NodeServices):
     stopping: trio.Event  # set when the broker begins to stop: long polls answer at once
     # Limits the requests that convert between record formats, each of which needs much memory.
     conversions: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
-    validations: Validations = field(default_factory=Validations)
+    # Limits the large batches that are validated at a time, each of which holds a decompressor.
+    # More would cost CPU: the windows of four zstd streams exceed the memory that glibc keeps.
+    validations: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
     refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
     # Each is called with the id and name of a topic that was created automatically.
     on_auto_creation: list[Callable[[bytes, str], None]] = field(default_factory=list)

@@ -10,7 +10,6 @@ from trio.testing import wait_all_tasks_blocked
 
 from kbroker.broker.handlers import produce
 from kbroker.broker.requests.memory import POOLED_BUFFER_BYTES, RequestMemory
-from kbroker.broker.requests.produce_validations import SLOTS, SPARE_SLOT_S
 from kbroker.broker.requests.results import completed
 from kbroker.compat.kit import request_for
 from kbroker.storage.log import validator
@@ -28,6 +27,8 @@ from tests.kbroker.broker.share_delivery.share_group import running
 from tests.kbroker.broker.transactional import EXPLICIT, Producer, read_committed
 from tests.sim.simulator.broker import Caller, Machine
 from tests.storage.record.damage import sealed
+
+ANY_SIZE = LogConfig(max_message_bytes=1 << 30)
 
 
 @pytest.fixture
@@ -147,60 +148,76 @@ async def test_a_batch_is_recompressed_in_turns(path, wanted):
     assert list(records(stored)) == list(records(memoryview(sent)))
 
 
-def take_slots(path, *, and_spare):
-    validations = path.services.validations
-    for other in range(SLOTS):
-        validations.slots.acquire_on_behalf_of_nowait(other)
-    if and_spare:
-        validations.spare_slot.acquire_on_behalf_of_nowait(0)
-    return validations
+def take_slots(path):
+    slots = path.services.validations
+    for other in range(slots.total_tokens):
+        slots.acquire_on_behalf_of_nowait(other)
+    return slots
 
 
-async def test_only_large_batches_wait_while_all_slots_are_taken(path):
-    partitions = [path.add("t", index) for index in range(4)]
-    validations, small = take_slots(path, and_spare=True), zeros(ORDINARY_BYTES * 3 // 5)
+def understated(size):
+    """Build a gzip batch whose last member, and so its last trailer, is small."""
+    payload = zeros(size, 1, Codec.NONE)[HEADER:]
+    members = compress(Codec.GZIP, payload[:-100]) + compress(Codec.GZIP, payload[-100:])
+    return sealed(zeros(1, 1, Codec.GZIP), members)
+
+
+@pytest.fixture
+def decompressed(monkeypatch):
+    """The size of each piece that a validation has decompressed."""
+
+    def noted(*arguments, **options):
+        for piece in pieces(*arguments, **options):
+            sizes.append(len(piece))
+            yield piece
+
+    sizes, pieces = [], validator.pieces
+    monkeypatch.setattr(validator, "pieces", noted)
+    return sizes
+
+
+@pytest.mark.parametrize("codec", Codec)
+async def test_only_large_batches_wait_while_all_slots_are_taken(path, codec):
+    partitions = [path.add("t", index, config=ANY_SIZE) for index in range(4)]
+    slots, small = take_slots(path), zeros(1_000_000, 1, codec)
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(completed, begin(path, *[small] * 3, zeros(ORDINARY_BYTES)))
+        nursery.start_soon(completed, begin(path, *[small] * 3, zeros(1_200_000, 1, codec)))
         await wait_all_tasks_blocked()
         assert [each.log_end_offset for each in partitions] == [1, 1, 1, 0]
-        validations.spare_slot.release_on_behalf_of(0)
+        slots.release_on_behalf_of(0)
     assert partitions[3].log_end_offset == 1
 
 
-async def test_a_large_batch_overtakes_more_huge_ones_than_there_are_slots(path, mock_clock):
-    partition, huge = path.add("t", 0), zeros(100_000, 200)
-    async with trio.open_nursery() as nursery:
-        for _ in range(SLOTS + 1):
-            nursery.start_soon(completed, begin(path, huge))
-        for _ in range(5):
-            await trio.lowlevel.checkpoint()
-        mock_clock.jump(SPARE_SLOT_S)
-        assert await codes(begin(path, zeros(2 * ORDINARY_BYTES))) == [0]
-        assert partition.log_end_offset == 1
-    assert partition.log_end_offset == 1 + 200 * (SLOTS + 1)
-
-
-async def test_no_batch_of_a_request_is_decompressed_twice(path, monkeypatch):
-    def noted(*arguments, **options):
-        streams.append(arguments)
-        return pieces(*arguments, **options)
-
-    streams, pieces = [], validator.pieces
-    monkeypatch.setattr(validator, "pieces", noted)
-    for index in range(4):
-        path.add("t", index)
-    assert await codes(begin(path, *[zeros(2_100_000, codec=Codec.GZIP)] * 4)) == [0] * 4
-    assert len(streams) == 4
-
-
-@pytest.mark.parametrize("and_spare", [False, True])
-async def test_a_waiting_request_holds_neither_a_copy_nor_decompressed_records(
-    path, nursery, monkeypatch, and_spare
+@pytest.mark.parametrize("codec", Codec)
+@pytest.mark.parametrize(("size", "wanted"), [(2_500_000, "producer"), (200_000, "gzip")])
+async def test_the_batches_of_twelve_producers_are_each_decompressed_once(
+    path, decompressed, codec, size, wanted
 ):
-    monkeypatch.setattr("kbroker.broker.requests.produce_validations.SPARE_SLOT_S", 0)
-    path.add("t", 0, config=LogConfig(max_message_bytes=1 << 30))
-    take_slots(path, and_spare=and_spare)
-    sent = [memoryview(bytearray(zeros(3_000_000, 1, each))) for each in (Codec.NONE, Codec.GZIP)]
+    config = LogConfig(max_message_bytes=1 << 30, compression_type=wanted)
+    partitions = [path.add("t", index, config=config) for index in range(2)]
+    async with trio.open_nursery() as nursery:
+        for _ in range(12):
+            nursery.start_soon(completed, begin(path, *[zeros(size, 1, codec)] * 2))
+    assert [each.log_end_offset for each in partitions] == [12, 12]
+    assert sum(decompressed) == 24 * (len(zeros(size, 1, Codec.NONE)) - HEADER)
+
+
+async def test_a_batch_that_understates_its_size_repeats_only_its_first_step(path, decompressed):
+    partition, slots = path.add("t", 0), take_slots(path)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(completed, begin(path, understated(10_000_000)))
+        await wait_all_tasks_blocked()
+        assert sum(decompressed) == ORDINARY_BYTES + 1
+        assert partition.log_end_offset == 0
+        slots.release_on_behalf_of(0)
+    assert partition.log_end_offset == 1
+
+
+async def test_a_waiting_request_holds_neither_a_copy_nor_decompressed_records(path, nursery):
+    path.add("t", 0, config=ANY_SIZE)
+    take_slots(path)
+    batches = zeros(3_000_000, 1, Codec.NONE), zeros(3_000_000), understated(3_000_000)
+    sent = [memoryview(bytearray(each)) for each in batches]
     tracemalloc.start()
     try:
         for each in sent:
@@ -216,14 +233,14 @@ async def test_a_waiting_request_holds_neither_a_copy_nor_decompressed_records(
 async def test_a_request_counts_as_queued_until_only_its_acks_are_left(path, is_cancelled):
     partition, sent, woken = path.add("t", 0, replicas=(1, 2)), zeros(ORDINARY_BYTES), []
     memory = path.services.request_memory = RequestMemory(len(sent))
-    validations = take_slots(path, and_spare=True)
+    slots = take_slots(path)
     request = request_for.produce("t", memoryview(sent), acks=-1)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(completed, produce.handle(request, path.context(0, 12)))
         await wait_all_tasks_blocked()
         assert not memory.take(1, lambda: woken.append(partition.log_end_offset))
         if not is_cancelled:
-            validations.spare_slot.release_on_behalf_of(0)
+            slots.release_on_behalf_of(0)
             await wait_all_tasks_blocked()
             assert woken
             assert nursery.child_tasks
@@ -274,15 +291,15 @@ async def test_a_batch_whose_transaction_ends_before_its_validation_is_refused(
         if earlier:
             await producer.send("t", b"a", version=version)
         validations = machine.running._parts.services.validations
-        validations.slots.total_tokens = 1
+        validations.total_tokens = 1
         sent = producer.batch(
             bytes(ORDINARY_BYTES), sequence=earlier, timestamps=[1], codec=Codec.ZSTD
         )
         request = request_for.produce("t", sent, transactional_id="p")
-        async with validations.slots, validations.spare_slot:
+        async with validations:
             await sender.send(request, version)
             await trio.sleep(1)
-            assert validations.spare_slot.statistics().tasks_waiting
+            assert validations.statistics().tasks_waiting
             assert await producer.end(is_commit=False, version=end_version) == ErrorCode.NONE
             await trio.sleep(1)
         assert await codes(sender.receive(request.API_KEY, ProduceResponse, version)) == [code]
