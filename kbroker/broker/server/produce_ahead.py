@@ -34,6 +34,7 @@ from kbroker.wire.errors import RequestError
 from .encoding import SIZE_BYTES
 
 if TYPE_CHECKING:
+    from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.wire.messages.produce import ProduceRequest
@@ -105,17 +106,27 @@ class ProduceAhead:
     def append_received(self) -> None:
         """Dispatch the received requests that may be appended early, and keep their responses."""
         while self.is_open and len(self.owed) < AHEAD_MAX and self._has_gap_behind_first():
-            if not (self._is_allowed() and _has_only_kbroker_replicas(self._previews[0])):
+            partitions = _partitions_of(self._previews[0])
+            if partitions and self._is_allowed() and all(map(_has_only_kbrokers, partitions)):
+                self._append_first(partitions)
+            else:
                 self.is_open = False
-                return
-            frame = self._received.frame_at(0)
-            assert frame is not None
+
+    def _append_first(self, partitions: list[Partition]) -> None:
+        frame = self._received.frame_at(0)
+        assert frame is not None
+        for partition in partitions:
+            partition.is_appending_early = True
+        try:
             response = self._dispatcher.dispatch(frame, self._connection)
-            self._received.drop(frame)
-            if isinstance(response, DelayedCoroutine):  # as when a new segment is due
-                response = _Running(response, self._purgatory)
-            self.owed.append(response)
-            self.note_dispatch(response)
+        finally:
+            for partition in partitions:
+                partition.is_appending_early = False
+        self._received.drop(frame)
+        if isinstance(response, DelayedCoroutine):  # as when a new segment is due
+            response = _Running(response, self._purgatory)
+        self.owed.append(response)
+        self.note_dispatch(response)
 
     def _is_allowed(self) -> bool:
         return self._dispatcher.allows_produce_ahead and not self._connection.throttled_until_s
@@ -239,15 +250,19 @@ def _preview(request: ProduceRequest, ctx: RequestContext, frame_bytes: int) -> 
     return _Preview(request, ctx, frame_bytes, starts, ends)
 
 
-def _has_only_kbroker_replicas(preview: _Preview) -> bool:
-    """Return whether this broker leads all the request's partitions, and only kbroker follows."""
-    for topic in preview.request.topic_data:
-        for entry in topic.partition_data:
-            try:
-                partition = find_partition(topic, entry.index, preview.ctx)
-            except RequestError:
-                return False  # its response says so, when it is its turn
-            followers = partition.followers
-            if not partition.is_leader or (followers and not followers.fetch_as(NODE_CLIENT_ID)):
-                return False
-    return True
+def _partitions_of(preview: _Preview) -> list[Partition]:
+    """Return this broker's replicas of the request's partitions, or none if one is missing."""
+    try:
+        return [
+            find_partition(topic, entry.index, preview.ctx)
+            for topic in preview.request.topic_data
+            for entry in topic.partition_data
+        ]
+    except RequestError:
+        return []  # the response says so, when it is the request's turn
+
+
+def _has_only_kbrokers(partition: Partition) -> bool:
+    """Return whether this broker leads, and all followers are known to be kbroker."""
+    followers = partition.followers
+    return partition.is_leader and (followers is None or followers.fetch_as(NODE_CLIENT_ID))

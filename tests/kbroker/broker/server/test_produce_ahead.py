@@ -23,6 +23,7 @@ from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import INT32_MAX
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.metadata import MetadataRequest
 from kbroker.wire.messages.produce import PartitionProduceData
 from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
@@ -31,11 +32,11 @@ from kbroker.wire.records.client_quota_record import ClientQuotaRecord, EntityDa
 from tests.kbroker.broker.broker_parts import connection
 from tests.kbroker.broker.cluster_image import NODE_ID
 from tests.kbroker.broker.handlers.data_path import batch, partition_state
-from tests.kbroker.broker.handlers.fetching import request, wanted
+from tests.kbroker.broker.handlers.fetching import only, request, wanted
 from tests.sim.simulator.network import MemoryStream, link
 
 from .harness import REQUEST_BYTES_MAX, framed
-from .leader import REPLICAS, TIMEOUT_S, VERSION, Client, Leader, replicate, write
+from .leader import REPLICAS, TIMEOUT_S, VERSION, Client, Leader, poll, replicate, write
 
 JAVA = "apache-kafka-java"
 PRODUCER_ID = 7
@@ -392,6 +393,31 @@ async def test_each_early_request_times_out_from_its_own_append(leader, autojump
     for waited_s in (TIMEOUT_S, 1 + TIMEOUT_S, 1 + 2 * TIMEOUT_S):
         ((code, _),) = await client.produced()
         assert (code, trio.current_time()) == (ErrorCode.REQUEST_TIMED_OUT, waited_s)
+
+
+async def test_followers_wait_for_no_further_batch_in_bursts_of_one_producer(
+    leader, autojump_clock
+):
+    client, follower, requests = producer(leader), leader.connect(), series(20)
+    session_id = epoch = offset = 0
+
+    async def fetch_up_to(end_offset):
+        nonlocal session_id, epoch, offset
+        while offset < end_offset:
+            fetch = poll(offset, session=(session_id, epoch), replica_id=2)
+            await follower.stream.send_all(sized(request_frame(fetch, VERSION, 1, NODE_CLIENT_ID)))
+            response = await follower.receive(FetchResponse)
+            session_id, epoch = response.session_id, epoch + 1
+            offset += len(only(response).records) // len(batch(b"x"))
+        await replicate(leader.partition, offset)
+
+    for first in range(0, 20, 5):
+        await client.send(requests[first])
+        await fetch_up_to(first + 1)
+        await client.send(*requests[first + 1 : first + 5])
+        assert leader.partition.log_end_offset == first + 4
+        await fetch_up_to(first + 5)
+    assert (await results(client, 20), trio.current_time()) == (stored_at(range(20)), 0)
 
 
 async def with_a_roll_at_the_third(leader):
