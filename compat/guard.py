@@ -111,6 +111,10 @@ class Guard:
             self.refusal = str(error)
             raise
 
+    def allows(self, request: Message) -> bool:
+        """Return whether a request with the run's own names would pass."""
+        return self.is_disposable or not self._objection(request)
+
     def _check_frames(self, data: bytes) -> None:
         if len(data) > SENT_BYTES_MAX:
             raise Unsafe(f"it sends {len(data):,} bytes at once")

@@ -17,9 +17,19 @@ if TYPE_CHECKING:
 GROUP, TRANSACTION = 0, 1  # types of coordinator keys
 
 
+def home_node() -> int | None:
+    """Return the id of that broker, or None if the cluster has no other."""
+    return RawClient.terms.home_node if RawClient.terms else None
+
+
+def is_elsewhere(node_id: int) -> bool:
+    """Return whether this is another broker than the one that raw requests go to."""
+    return home_node() not in (None, node_id)
+
+
 def placed(topic: CreatableTopic) -> CreatableTopic:
     """Return a topic of one replica, assigned to that broker if the cluster has several."""
-    home = RawClient.terms.home_node if RawClient.terms else None
+    home = home_node()
     if home is not None and topic.replication_factor == 1:
         topic.assignments = [
             CreatableReplicaAssignment(partition_index=index, broker_ids=[home])
@@ -31,7 +41,7 @@ def placed(topic: CreatableTopic) -> CreatableTopic:
 
 def is_coordinated_by(broker: Broker, name: str) -> bool:
     """Return whether that broker would coordinate both a group and a transaction of this name."""
-    home = RawClient.terms and RawClient.terms.home_node
+    home = home_node()
     if home is None:
         return True
     with RawClient(broker.host, broker.port) as raw:

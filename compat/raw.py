@@ -200,6 +200,12 @@ class RawClient:
         self.send_frame(frame)
         return self.read_frame()
 
+    def exchange_token(self, token: bytes) -> bytes:
+        """Send a SASL token after SaslHandshake v0. It is no request, so the guard has no say."""
+        self._socket.sendall(struct.pack(">i", len(token)) + token)
+        self._unanswered += 1
+        return self.read_frame()
+
     def send_frame(self, frame: bytes) -> None:
         """Send a frame with its size in front. Several may be under way."""
         if self._login and not self._unanswered and time.monotonic() > self._renew_at:

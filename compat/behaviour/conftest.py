@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.behaviour.groups import coordinate
+from kbroker.compat.behaviour.topic_requests import make_topic
 from kbroker.compat.behaviour.transactions import TransactionalProducer
 from kbroker.compat.raw import RawClient
 
@@ -17,11 +18,35 @@ if TYPE_CHECKING:
 
     NewProducer = Callable[..., TransactionalProducer]
 
+PAUSES = ("log.retention.check.interval.ms", "log.initial.task.delay.ms", "log.cleaner.backoff.ms")
+HASTY = dict.fromkeys(PAUSES, "200")
+
 
 @pytest.fixture
 def raw(broker: Broker) -> Iterator[RawClient]:
     with RawClient(broker.host, broker.port) as client:
         yield client
+
+
+@pytest.fixture(scope="session")
+def cleaning_broker(request: pytest.FixtureRequest, broker: Broker) -> Iterator[Broker]:
+    """Provide the broker at --bootstrap, or else a new one that compacts and deletes at once."""
+    own = request.getfixturevalue("start_broker")(HASTY) if broker.controllable else None
+    yield own or broker
+    if own:
+        own.wipe()
+
+
+@pytest.fixture
+def cleaning(cleaning_broker: Broker) -> Iterator[RawClient]:
+    with RawClient(cleaning_broker.host, cleaning_broker.port) as client:
+        yield client
+
+
+@pytest.fixture
+def topic(raw: RawClient, unique: Callable[[str], str]) -> str:
+    make_topic(raw, name := unique("topic"))
+    return name
 
 
 @pytest.fixture

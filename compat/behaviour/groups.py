@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import read_until
+from kbroker.compat.placing import is_elsewhere
+from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.codec import encode
 from kbroker.wire.errors import ErrorCode
@@ -22,9 +25,7 @@ from kbroker.wire.messages.join_group import (
     JoinGroupResponse,
 )
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
-from kbroker.wire.messages.offset_commit import (
-    OffsetCommitResponse,
-)
+from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
@@ -32,9 +33,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
     OffsetFetchResponseGroup,
 )
-from kbroker.wire.messages.sync_group import (
-    SyncGroupResponse,
-)
+from kbroker.wire.messages.sync_group import SyncGroupResponse
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
 from .topic_requests import assert_none, is_ready
@@ -42,7 +41,7 @@ from .topic_requests import assert_none, is_ready
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.compat.raw import RawClient
+    from kbroker.wire.messages.find_coordinator import Coordinator
 
 RETRIABLE = {
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -51,16 +50,19 @@ RETRIABLE = {
 }
 
 
-def coordinate(raw: RawClient, group: str) -> None:
-    """Wait until the group's coordinator responds."""
+def coordinate(raw: RawClient, group: str) -> Coordinator:
+    """Wait until the group's coordinator responds. For a name from `unique`, `raw` leads to it."""
     request = FindCoordinatorRequest(coordinator_keys=[group])
 
-    def signs() -> Iterator[bool]:
-        yield fetch_offsets(raw, group).error_code not in RETRIABLE
+    def signs(found: Coordinator) -> Iterator[bool]:
+        is_other = is_elsewhere(found.node_id)
+        with RawClient(found.host, found.port) if is_other else nullcontext(raw) as there:
+            is_loaded = fetch_offsets(there, group).error_code not in RETRIABLE
+        yield is_loaded
 
-    read_until(
+    return read_until(
         lambda: raw.ask(request, Prefer(6), FindCoordinatorResponse).coordinators[0],
-        lambda found: not found.error_code and is_ready(signs()),
+        lambda found: not found.error_code and is_ready(signs(found)),
     )
 
 

@@ -10,12 +10,7 @@ from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
 
-from .topic_requests import (
-    LATEST,
-    assert_none,
-    list_offset,
-    produce,
-)
+from .topic_requests import LATEST, assert_none, list_offset, produce
 
 if TYPE_CHECKING:
     from kbroker.compat.raw import RawClient

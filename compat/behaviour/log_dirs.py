@@ -18,12 +18,8 @@ from kbroker.wire.messages.describe_log_dirs import (
     DescribeLogDirsRequest,
     DescribeLogDirsResponse,
 )
-from kbroker.wire.messages.metadata import (
-    MetadataResponse,
-)
-from kbroker.wire.messages.produce import (
-    ProduceResponse,
-)
+from kbroker.wire.messages.metadata import MetadataResponse
+from kbroker.wire.messages.produce import ProduceResponse
 
 from .topic_requests import now_ms
 

@@ -31,7 +31,7 @@ def serves(raw: RawClient, request: type[Message], version: int) -> bool:
     return raw.served.get(request.API_KEY or 0, range(0)).stop > version
 
 
-def require(raw: RawClient, request: type[Message], version: int) -> None:
-    """Raise NotServed if the broker predates the version that brought a field or a rule."""
-    if not serves(raw, request, version):
+def require(raw: RawClient, request: type[Message], version: int, last: int = 999) -> None:
+    """Raise NotServed unless the broker has this version, or a later one up to `last`."""
+    if not any(version <= one <= last for one in raw.served.get(request.API_KEY or 0, ())):
         raise NotServed(f"{request.__name__.removesuffix('Request')} v{version} is not advertised")

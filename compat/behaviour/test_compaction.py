@@ -1,13 +1,12 @@
 """Compaction keeps the last record of each key at its offset, and leaves gaps.
 
-No API says whether a broker compacts. The tests are skipped for a broker that refuses
-`cleanup.policy=compact`. Compaction can take a while (Apache Kafka checks every 15 s), so all
-topics are written first and share one wait.
+No API says whether or when a broker compacts. So a test is not judged while superseded records
+remain, unless one that must stay is missing. All topics are written first and share one wait.
 """
 
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import closing
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -20,8 +19,11 @@ from kbroker.compat.behaviour.compacting import (
     ROLL,
     Stored,
     Topic,
+    await_cleaning,
     compacted_topic,
+    require_cleaned,
     stored,
+    stored_records,
     write,
 )
 from kbroker.compat.behaviour.topic_requests import (
@@ -33,7 +35,8 @@ from kbroker.compat.behaviour.topic_requests import (
     list_offset,
     records_of,
 )
-from kbroker.compat.kit.waiting import WaitTimeout, attempts
+from kbroker.compat.behaviour.transactions import TransactionalProducer, ends
+from kbroker.compat.kit.waiting import attempts, comes_to
 from kbroker.compat.raw import RawClient
 from kbroker.storage.record.compression import Codec
 
@@ -42,9 +45,10 @@ if TYPE_CHECKING:
 
     from kbroker.compat.brokers import Broker
 
-pytestmark = [pytest.mark.full, pytest.mark.item(30)]
+    Compacted = Callable[[str], Topic]
 
-COMPACTED_S = 120
+pytestmark = pytest.mark.item(30)
+
 DAY_MS = 86_400_000
 YOUNG = "too young"
 
@@ -83,83 +87,111 @@ CASES = {
 
 
 @pytest.fixture(scope="module")
-def cleaned(broker: Broker, unique: Callable[[str], str]) -> dict[str, Topic]:
-    """Write the topics of all cases, and wait until they are compacted or the time is up."""
-    with RawClient(broker.host, broker.port) as raw:
-        topics = {
-            case: compacted_topic(raw, unique("compacted"), {**EAGER, **one.config})
-            for case, one in CASES.items()
-        }
-        for case, topic in topics.items():
+def cleaned(cleaning_broker: Broker, unique: Callable[[str], str]) -> Compacted:
+    """Write the topics of all cases, and wait. Provide a function that returns a compacted one."""
+    with RawClient(cleaning_broker.host, cleaning_broker.port) as raw:
+        topics: dict[str, Topic] = {}
+        for case, one in CASES.items():
+            topics[case] = topic = compacted_topic(raw, unique("compacted"), EAGER | one.config)
             for batch in BATCHES:
-                write(raw, topic.name, *batch, codec=CASES[case].codec)
-        with suppress(WaitTimeout):  # the tests say which topic was not compacted
-            for _ in attempts("not compacted", timeout_s=COMPACTED_S, interval_s=1):
-                if all(stored(raw, topics[case]) == CASES[case].stays for case in topics):
-                    break
-                for topic in topics.values():
-                    write(raw, topic.name, (ROLL, b""), codec=Codec.NONE)
-    return topics
+                topic.written.extend(write(raw, topic.name, *batch, codec=one.codec))
+
+        def is_done(case: str) -> bool:
+            left = [offset for offset, _, _ in stored(raw, topics[case])]
+            stays = [offset for offset, _, _ in CASES[case].stays]
+            return not set(left) > set(stays)
+
+        await_cleaning(raw, lambda: all(map(is_done, CASES)), *topics.values())
+        done = set(filter(is_done, CASES))
+
+    def compacted(case: str) -> Topic:
+        require_cleaned(cleaning_broker, case in done)
+        return topics[case]
+
+    return compacted
 
 
-@pytest.mark.parametrize("case", [case for case in CASES if case != YOUNG])
-def test_compaction_keeps_the_expected_records(
-    broker: Broker, cleaned: dict[str, Topic], case: str
-) -> None:
-    with RawClient(broker.host, broker.port) as raw:
-        assert stored(raw, cleaned[case]) == CASES[case].stays
-
-
-def test_records_younger_than_min_compaction_lag_are_not_compacted(
-    broker: Broker, cleaned: dict[str, Topic]
-) -> None:
-    """The other topics were compacted in the same time."""
-    with RawClient(broker.host, broker.port) as raw:
-        assert stored(raw, cleaned[YOUNG]) == CASES[YOUNG].stays
-
-
-def test_a_fetch_at_a_compacted_offset_returns_the_next_record(
-    broker: Broker, cleaned: dict[str, Topic]
-) -> None:
-    """The log start offset does not move."""
-    topic = cleaned["last"]
-    with RawClient(broker.host, broker.port) as raw:
-        assert list_offset(raw, topic.name, EARLIEST).offset == 0
-        for offset, following in ((0, 2), (1, 2), (3, 4), (6, 7)):
-            got = fetch(raw, fetch_request(topic.topic_id, offset))
-            assert_none(got.error_code)
-            assert next(r.offset for r in records_of(got) if r.offset >= offset) == following
-
-
-def test_a_stock_consumer_reads_across_compaction_gaps(
-    broker: Broker, cleaned: dict[str, Topic], unique: Callable[[str], str]
-) -> None:
-    topic = cleaned["gzip"]
-    with RawClient(broker.host, broker.port) as raw:
-        end = list_offset(raw, topic.name, LATEST).offset
-    consumer = Consumer(
-        {
-            **login.for_librdkafka(broker.bootstrap),
-            "group.id": unique("gaps"),
-            "enable.auto.commit": False,
-        }
-    )
-    consumer.assign([TopicPartition(topic.name, 0, OFFSET_BEGINNING)])
+def consumed(broker: Broker, raw: RawClient, topic: Topic, group: str) -> Stored:
+    """Return the records that librdkafka delivers with read_committed, which is its default."""
+    end = list_offset(raw, topic.name, LATEST).offset
+    config = {**login.for_librdkafka(broker.bootstrap), "enable.auto.commit": False}
     seen: Stored = []
-    try:
-        at = 0
+    with closing(Consumer({**config, "group.id": group})) as consumer:
+        consumer.assign([TopicPartition(topic.name, 0, OFFSET_BEGINNING)])
         for _ in attempts(lambda: seen, interval_s=0):
-            if at >= end:
-                break
-            message = consumer.poll(1)
-            if message is None:
+            if (message := consumer.poll(1)) is None:
                 continue
             assert message.error() is None
             offset = message.offset()
             assert offset is not None
-            at = offset + 1
             if message.key() != ROLL:
                 seen.append((offset, message.key(), message.value()))
-    finally:
-        consumer.close()
+            if offset + 1 >= end:
+                break
+    return seen
+
+
+@pytest.mark.parametrize("case", [case for case in CASES if case != YOUNG])
+def test_compaction_keeps_the_expected_records(
+    cleaning: RawClient, cleaned: Compacted, case: str
+) -> None:
+    assert stored(cleaning, cleaned(case)) == CASES[case].stays
+
+
+@pytest.mark.parametrize("case", ["last", "gzip"])
+def test_compaction_keeps_the_headers_and_timestamps_of_the_remaining_records(
+    cleaning: RawClient, cleaned: Compacted, case: str
+) -> None:
+    topic = cleaned(case)
+    found = stored_records(cleaning, topic)
+    assert found, "no record remains"
+    written = [topic.written[one.offset] for one in found]
+    assert [list(one.headers) for one in found] == [one.headers for one in written]
+    assert [one.timestamp for one in found] == [one.timestamp for one in written]
+
+
+def test_records_younger_than_min_compaction_lag_are_not_compacted(
+    cleaning: RawClient, cleaned: Compacted
+) -> None:
+    cleaned("last")  # so the broker has had the time
+    assert stored(cleaning, cleaned(YOUNG)) == CASES[YOUNG].stays
+
+
+def test_a_fetch_at_a_compacted_offset_returns_the_next_record(
+    cleaning: RawClient, cleaned: Compacted
+) -> None:
+    """The log start offset does not move."""
+    topic = cleaned("last")
+    assert list_offset(cleaning, topic.name, EARLIEST).offset == 0
+    for offset, following in ((0, 2), (1, 2), (3, 4), (6, 7)):
+        got = fetch(cleaning, fetch_request(topic.topic_id, offset))
+        assert_none(got.error_code)
+        assert next(r.offset for r in records_of(got) if r.offset >= offset) == following
+
+
+def test_a_stock_consumer_reads_across_compaction_gaps(
+    cleaning_broker: Broker, cleaning: RawClient, cleaned: Compacted, unique: Callable[[str], str]
+) -> None:
+    seen = consumed(cleaning_broker, cleaning, cleaned("gzip"), unique("gaps"))
     assert seen == CASES["gzip"].stays
+
+
+def test_after_compaction_an_aborted_record_is_hidden_and_has_replaced_no_other(
+    cleaning_broker: Broker, cleaning: RawClient, transactions: int, unique: Callable[[str], str]
+) -> None:
+    """One producer commits and aborts by turns. All its records have the key k."""
+    topic = compacted_topic(cleaning, unique("compacted"), EAGER)
+    producer = TransactionalProducer(cleaning, unique("transactional"), transactions)
+    for end, value in enumerate((b"old", b"aborted", b"committed", b"aborted"), 1):
+        assert_none(producer.send(topic.name, value).error_code)
+        assert_none(producer.end(committed=value != b"aborted").error_code)
+        comes_to(lambda: ends(cleaning, topic.name), (2 * end, 2 * end))
+    # Once the first of these is gone, compaction has passed all the transactions.
+    write(cleaning, topic.name, (b"z", b"old"), (b"z", b"new"))
+
+    def is_done() -> bool:
+        return b"old" not in [value for _, _, value in stored(cleaning, topic)]
+
+    require_cleaned(cleaning_broker, await_cleaning(cleaning, is_done, topic))
+    seen = consumed(cleaning_broker, cleaning, topic, unique("aborted"))
+    assert seen == [(4, b"k", b"committed"), (9, b"z", b"new")]

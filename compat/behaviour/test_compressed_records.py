@@ -6,12 +6,11 @@ parts of a framing on which a client depends are compared.
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.compat.behaviour.compacting import EAGER, ROLL, compacted_topic, write
+from kbroker.compat.behaviour import compacting
 from kbroker.compat.behaviour.topic_requests import (
     assert_none,
     fetch,
@@ -19,19 +18,18 @@ from kbroker.compat.behaviour.topic_requests import (
     make_topic,
     whole_batches,
 )
-from kbroker.compat.kit.waiting import WaitTimeout, attempts
 from kbroker.storage.record.batch import HEADER, BatchHeader, records, verify_crc
 from kbroker.storage.record.compression import Codec
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.compat.brokers import Broker
     from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(7)]
 
 VALUE = b"0123456789" * 10_000  # several blocks of snappy and lz4
-COMPACTED_S = 60
 MAGICS = {Codec.GZIP: "1f8b08", Codec.LZ4: "04224d18", Codec.ZSTD: "28b52ffd"}
 SNAPPY_JAVA = b"\x82SNAPPY\0"
 LZ4_INDEPENDENT_BLOCKS = 0x20
@@ -65,7 +63,7 @@ def test_a_batch_that_the_broker_compresses_has_kafkas_framing(
     raw: RawClient, unique: Callable[[str], str], codec: str
 ) -> None:
     topic_id = make_topic(raw, name := unique("topic"), compression_type=codec)
-    write(raw, name, (b"k", VALUE), codec=Codec.NONE)
+    compacting.write(raw, name, (b"k", VALUE))
     batch = first_batch(raw, topic_id)
     if not BatchHeader(batch).is_compressed:
         pytest.skip("the broker ignores compression.type, so there is no framing to compare")
@@ -75,15 +73,14 @@ def test_a_batch_that_the_broker_compresses_has_kafkas_framing(
 @pytest.mark.full
 @pytest.mark.parametrize("codec", CODECS)
 def test_a_batch_that_compaction_rewrites_has_kafkas_framing(
-    raw: RawClient, unique: Callable[[str], str], codec: str
+    cleaning_broker: Broker, cleaning: RawClient, unique: Callable[[str], str], codec: str
 ) -> None:
-    topic = compacted_topic(raw, unique("topic"), EAGER)
-    write(raw, topic.name, (b"k", b"old"), (b"k", VALUE), codec=Codec[codec.upper()])
-    with suppress(WaitTimeout):  # the tests of compaction report that
-        for _ in attempts("not compacted", timeout_s=COMPACTED_S, interval_s=1):
-            write(raw, topic.name, (ROLL, b""), codec=Codec.NONE)
-            batch = first_batch(raw, topic.topic_id)
-            if BatchHeader(batch).record_count == 1:
-                assert_readable(batch)
-                return
-    pytest.skip(f"nothing was compacted in {COMPACTED_S} s, so there is no framing to compare")
+    topic = compacting.compacted_topic(cleaning, unique("topic"), compacting.EAGER)
+    batch = (b"k", b"old"), (b"k", VALUE)
+    compacting.write(cleaning, topic.name, *batch, codec=Codec[codec.upper()])
+
+    def is_done() -> bool:
+        return BatchHeader(first_batch(cleaning, topic.topic_id)).record_count == 1
+
+    compacting.require_cleaned(cleaning_broker, compacting.await_cleaning(cleaning, is_done, topic))
+    assert_readable(first_batch(cleaning, topic.topic_id))

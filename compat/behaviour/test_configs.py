@@ -8,7 +8,7 @@ import pytest
 
 from kbroker.compat import apache
 from kbroker.compat.behaviour.release import require, versions
-from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, describe, make_topic
+from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, describe
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
@@ -41,13 +41,6 @@ DYNAMIC_TOPIC, DYNAMIC_DEFAULT_BROKER, DEFAULT = 1, 3, 5
 RELEASE = apache.chosen()
 ELR = "eligible.leader.replicas.version"
 TYPES = ("BOOLEAN", "STRING", "INT", "SHORT", "LONG", "DOUBLE", "LIST")  # from 1 on
-
-
-@pytest.fixture
-def topic(raw: RawClient, unique: Callable[[str], str]) -> str:
-    name = unique("configs")
-    make_topic(raw, name)
-    return name
 
 
 def ask(

@@ -39,9 +39,7 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
 )
-from kbroker.wire.messages.offset_commit import (
-    OffsetCommitResponse,
-)
+from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
@@ -207,7 +205,7 @@ def test_describe_returns_members_with_their_epochs_and_assignments(
     everything: Partitions,
     version: int,
 ) -> None:
-    absent = describe(raw, group + "-absent", version)
+    absent = describe(raw, group, version)  # nobody has joined yet
     assert_error(absent.error_code, ErrorCode.GROUP_ID_NOT_FOUND)
     member = new_member("one", "i")
     member.join(assignor="range")

@@ -24,22 +24,21 @@ from kbroker.compat.behaviour.groups import (
     subscription,
     sync,
 )
-from kbroker.compat.behaviour.release import require, serves
+from kbroker.compat.behaviour.release import serves
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
+from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts, comes_to, read_until, until
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
-from kbroker.wire.messages.describe_groups import (
-    DescribeGroupsRequest,
-    DescribeGroupsResponse,
-)
+from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
+from kbroker.wire.messages.sync_group import SyncGroupResponse
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -74,12 +73,12 @@ def test_the_first_find_coordinator_succeeds_or_fails_with_a_retriable_error(
 @pytest.mark.item(21)
 @pytest.mark.parametrize("version", range(7))
 def test_every_find_coordinator_version_finds_the_group_coordinator(
-    raw: RawClient, broker: Broker, group: str, version: int
+    raw: RawClient, broker: Broker, group: str, unique: Callable[[str], str], version: int
 ) -> None:
     if version >= 4:
-        request = FindCoordinatorRequest(coordinator_keys=[group, group + "2"])
+        request = FindCoordinatorRequest(coordinator_keys=[group, other := unique("group")])
         found = raw.ask(request, version, FindCoordinatorResponse).coordinators
-        assert [one.key for one in found] == [group, group + "2"]
+        assert [one.key for one in found] == [group, other]
         places = {(one.error_code, one.host, one.port) for one in found}
     else:
         answer = raw.ask(FindCoordinatorRequest(key=group), version, FindCoordinatorResponse)
@@ -131,8 +130,8 @@ def test_an_invalid_join_group_request_gets_the_matching_error(
     assert_error(response.error_code, error)
 
 
+@pytest.mark.usefixtures("group")  # so that the coordinator is loaded
 def test_joining_with_an_empty_group_id_is_refused(raw: RawClient) -> None:
-    coordinate(raw, "x")
     response = raw.ask(join_request(""), Prefer(9), JoinGroupResponse)
     assert_error(response.error_code, ErrorCode.INVALID_GROUP_ID)
 
@@ -149,7 +148,7 @@ def test_a_member_without_a_common_protocol_is_refused(
 
 
 def test_a_heartbeat_is_refused_for_a_wrong_generation_member_or_group(
-    raw: RawClient, group: str
+    raw: RawClient, group: str, unique: Callable[[str], str]
 ) -> None:
     joined = join(raw, join_request(group))
     member, generation = joined.member_id, joined.generation_id
@@ -158,7 +157,7 @@ def test_a_heartbeat_is_refused_for_a_wrong_generation_member_or_group(
     assert_none(heartbeat(raw, group, generation, member))
     assert_error(heartbeat(raw, group, generation + 1, member), ErrorCode.ILLEGAL_GENERATION)
     assert_error(heartbeat(raw, group, generation, "nobody"), ErrorCode.UNKNOWN_MEMBER_ID)
-    absent = heartbeat(raw, group + "-absent", 1, member)
+    absent = heartbeat(raw, unique("absent"), 1, member)
     assert_error(absent, ErrorCode.UNKNOWN_MEMBER_ID)
 
 
@@ -189,11 +188,10 @@ def test_a_member_joining_or_leaving_triggers_a_rebalance(
     assert {m.member_id for m in again.members} == {first.member_id, second.member_id}
     assert second.members == []
 
-    follower = other.send(sync_request(group, second), Prefer(5))
+    fields = {"protocol_type": "consumer", "protocol_name": "range"}
+    follower = other.send(request_for.sync(group, second.member_id, 2, {}, **fields), Prefer(5))
     assignments = {first.member_id: b"one", second.member_id: b"two"}
     assert sync(raw, group, again, assignments).assignment == b"one"
-    from kbroker.wire.messages.sync_group import SyncGroupResponse
-
     assert other.receive(follower, Prefer(5), SyncGroupResponse).assignment == b"two"
     described = describe_group(raw, group)
     assert (described.group_state, described.protocol_data) == ("Stable", "range")
@@ -205,18 +203,6 @@ def test_a_member_joining_or_leaving_triggers_a_rebalance(
     await_code(raw, group, again, ErrorCode.REBALANCE_IN_PROGRESS)
     third = raw.ask(join_request(group, first.member_id), Prefer(9), JoinGroupResponse)
     assert [m.member_id for m in third.members] == [first.member_id]
-
-
-def sync_request(group: str, joined: JoinGroupResponse):  # type: ignore[no-untyped-def]
-    from kbroker.wire.messages.sync_group import SyncGroupRequest
-
-    return SyncGroupRequest(
-        group_id=group,
-        generation_id=joined.generation_id,
-        member_id=joined.member_id,
-        protocol_type="consumer",
-        protocol_name="range",
-    )
 
 
 def await_code(raw: RawClient, group: str, joined: JoinGroupResponse, code: ErrorCode) -> None:
@@ -279,6 +265,30 @@ def test_a_static_member_joins_in_one_step_and_its_rejoin_fences_the_old_member_
         join_request(group, first.member_id, instance="i"), Prefer(9), JoinGroupResponse
     )
     assert_error(rejoin.error_code, ErrorCode.FENCED_INSTANCE_ID)
+
+
+@pytest.mark.item(24)
+def test_a_static_member_that_rejoins_gets_its_new_session_timeout(
+    raw: RawClient, group: str
+) -> None:
+    stable_member(raw, group, instance="i")  # with 60 s
+    again = join(raw, join_request(group, instance="i", session_timeout_ms=6_000))
+    assert_none(sync(raw, group, again, instance="i").error_code)
+    assert_none(heartbeat(raw, group, again.generation_id, again.member_id, "i"))
+    comes_to(lambda: describe_group(raw, group).group_state, "Empty", timeout_s=40)
+
+
+@pytest.mark.item(24)
+def test_a_static_member_that_rejoins_gets_its_new_rebalance_timeout(
+    raw: RawClient, group: str, connect: Callable[[], RawClient]
+) -> None:
+    """A rebalance waits for the silent member only as long as it last asked (KAFKA-14009)."""
+    stable_member(raw, group, instance="i")  # with 60 s
+    again = join(raw, join_request(group, instance="i", rebalance_timeout_ms=1_500))
+    assert_none(sync(raw, group, again, instance="i").error_code)
+    started = time.monotonic()
+    assert_none(join(connect(), join_request(group, rebalance_timeout_ms=1_500)).error_code)
+    assert 1.0 < time.monotonic() - started < 30
 
 
 @pytest.mark.item(24)
@@ -366,14 +376,14 @@ def test_many_groups_form_at_once(
     broker: Broker, unique: Callable[[str], str], raw: RawClient
 ) -> None:
     """Dynamic and static members of ten groups, three a group, all at the same time."""
-    require(raw, JoinGroupRequest, 5)
+    has_static = serves(raw, JoinGroupRequest, 5)
     groups = [unique("crowd") for _ in range(10)]
     for group in groups:
         coordinate(raw, group)
     outcomes: dict[tuple[str, int], tuple[str, int, bytes]] = {}
 
     def member(group: str, number: int) -> None:
-        instance = f"static-{number}" if number % 2 else None
+        instance = f"static-{number}" if number % 2 and has_static else None
         with RawClient(broker.host, broker.port) as own:
             member_id = ""
             while True:

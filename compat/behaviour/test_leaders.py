@@ -30,11 +30,7 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.fetch import FetchResponse
-from kbroker.wire.messages.metadata import (
-    MetadataRequest,
-    MetadataResponse,
-    MetadataResponseBroker,
-)
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse, MetadataResponseBroker
 from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
 
 if TYPE_CHECKING:

@@ -6,22 +6,27 @@ tried only for a user that the run has created, or on a disposable broker.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from kbroker.compat import login
 from kbroker.compat.access import create_user, delete_users
+from kbroker.compat.behaviour.release import require
 from kbroker.compat.behaviour.topic_requests import assert_error
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
 from kbroker.compat.raw import ConnectionClosed, RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
-from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
+from kbroker.wire.messages.sasl_authenticate import (
+    SaslAuthenticateRequest,
+    SaslAuthenticateResponse,
+)
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from kbroker.compat.brokers import Broker
     from kbroker.wire.message import Message
@@ -36,22 +41,36 @@ def given() -> login.Login:
 
 
 def last_response(broker: Broker, user: login.Login, version: int = 1) -> Any:
-    """Try a login with this version of SaslAuthenticate, and return its last response."""
-    responses: list[Any] = []
+    """Try a login on a new connection, and return its last response."""
     with RawClient(broker.host, broker.port, login=user.without_sasl()) as raw:
+        return log_in(raw, user, version)
 
-        def send(request: Message, usual_version: int, response: type[Message]) -> Any:
-            used = version if isinstance(request, SaslAuthenticateRequest) else usual_version
-            responses.append(raw.ask(request, used, response))
-            return responses[-1]
 
-        try:
-            with raw.logging_in():
-                user.authenticate(send)
-        except login.LoginFailed:
-            if not responses or not responses[-1].error_code:
-                raise
+def log_in(raw: RawClient, user: login.Login, version: int | None = 1) -> Any:
+    """Try a login with this version of SaslAuthenticate, and return its last response.
+
+    With None, the tokens follow SaslHandshake v0 in frames of their own.
+    """
+    responses: list[Any] = []
+
+    def send(request: Message, usual_version: int, response: type[Message]) -> Any:
+        if not isinstance(request, SaslAuthenticateRequest):
+            responses.append(raw.ask(request, 0 if version is None else usual_version, response))
+        elif version is None:
+            token = raw.exchange_token(bytes(request.auth_bytes))
+            responses.append(SaslAuthenticateResponse(auth_bytes=token))
+        else:
+            responses.append(raw.ask(request, version, response))
+        return responses[-1]
+
+    try:
+        with raw.logging_in():
+            user.authenticate(send)
+    except login.LoginFailed:
+        if responses and responses[-1].API_KEY == SaslAuthenticateRequest.API_KEY:
             assert not is_served(raw), "the connection is served after its login has failed"
+        if not responses or not responses[-1].error_code:
+            raise
     return responses[-1]
 
 
@@ -67,17 +86,40 @@ def is_served(raw: RawClient) -> bool:
 def test_a_login_succeeds_in_each_version_of_sasl_authenticate(
     given: login.Login, broker: Broker, raw: RawClient, version: int
 ) -> None:
-    if version not in raw.served.get(SaslAuthenticateRequest.API_KEY, ()):
-        pytest.skip(f"SaslAuthenticate v{version} is not advertised")
+    require(raw, SaslAuthenticateRequest, version, last=version)
     error_code = last_response(broker, given, version).error_code
     assert_error(error_code, ErrorCode.NONE)
 
 
-def test_an_unknown_mechanism_is_refused_with_the_list_of_enabled_ones(
-    given: login.Login, broker: Broker
-) -> None:
+@pytest.fixture
+def stranger(given: login.Login, broker: Broker) -> Iterator[RawClient]:
+    """Provide a connection that has not logged in."""
     with RawClient(broker.host, broker.port, login=given.without_sasl()) as raw:
-        response = raw.ask(SaslHandshakeRequest(mechanism="UNKNOWN"), 1, SaslHandshakeResponse)
+        yield raw
+
+
+def test_a_login_succeeds_after_sasl_handshake_v0(given: login.Login, stranger: RawClient) -> None:
+    require(stranger, SaslHandshakeRequest, 0, last=0)
+    assert_error(log_in(stranger, given, None).error_code, ErrorCode.NONE)
+    assert is_served(stranger)
+
+
+def test_a_connection_can_log_in_again_to_renew_its_session(
+    given: login.Login, stranger: RawClient
+) -> None:
+    """Clients do so before the session expires (KIP-368)."""
+    require(stranger, SaslAuthenticateRequest, 1)
+    if not log_in(stranger, given).session_lifetime_ms:
+        pytest.skip("needs sessions that expire, as with connections.max.reauth.ms")
+    assert is_served(stranger)
+    assert_error(log_in(stranger, given).error_code, ErrorCode.NONE)
+    assert is_served(stranger)
+
+
+def test_an_unknown_mechanism_is_refused_with_the_list_of_enabled_ones(
+    given: login.Login, stranger: RawClient
+) -> None:
+    response = stranger.ask(SaslHandshakeRequest(mechanism="UNKNOWN"), 1, SaslHandshakeResponse)
     assert_error(response.error_code, ErrorCode.UNSUPPORTED_SASL_MECHANISM)
     assert given.mechanism in response.mechanisms
 
@@ -98,6 +140,19 @@ def test_a_wrong_password_is_refused(
     user = given if may_be_locked else create_user(broker.host, broker.port, unique("user"))
     wrong = user.as_user(user.user, unique("password"), user.mechanism)
     assert_error(last_response(broker, wrong).error_code, ErrorCode.SASL_AUTHENTICATION_FAILED)
+
+
+@pytest.mark.parametrize("handshake", [0, 1])
+def test_a_connection_is_not_served_after_a_wrong_scram_proof(
+    broker: Broker, stranger: RawClient, unique: Callable[[str], str], handshake: int
+) -> None:
+    """The broker cannot count on the client to give up."""
+    require(stranger, SaslHandshakeRequest, handshake, last=handshake)
+    user = create_user(broker.host, broker.port, unique("user"))
+    wrong = user.as_user(user.user, unique("password"), user.mechanism)
+    with suppress(login.LoginFailed, ConnectionClosed):
+        log_in(stranger, wrong, 0 if handshake else None)
+    assert not is_served(stranger)
 
 
 @pytest.mark.usefixtures("given")

@@ -15,10 +15,11 @@ from kbroker.compat.behaviour.groups import (
     join_request,
     sync,
 )
-from kbroker.compat.behaviour.release import require, serves, versions
+from kbroker.compat.behaviour.release import serves, versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, make_topic
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
@@ -27,13 +28,8 @@ from kbroker.wire.messages.delete_topics import (
     DeleteTopicsResponse,
     DeleteTopicState,
 )
-from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitResponse,
-)
-from kbroker.wire.messages.offset_delete import (
-    OffsetDeleteResponse,
-)
+from kbroker.wire.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
+from kbroker.wire.messages.offset_delete import OffsetDeleteResponse
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
@@ -44,8 +40,6 @@ from kbroker.wire.messages.offset_fetch import (
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-
-    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(16)]
 
@@ -71,8 +65,10 @@ def committed(raw: RawClient, group: str, topic: str) -> dict[int, tuple[int, st
 def test_offset_fetch_returns_the_committed_metadata_and_leader_epoch(
     raw: RawClient, group: str, topic: str, metadata: str
 ) -> None:
-    require(raw, OffsetFetchRequest, 5)
     assert_none(commit(raw, group, topic, 42, metadata=metadata, leader_epoch=0))
+    if not (serves(raw, OffsetCommitRequest, 6) and serves(raw, OffsetFetchRequest, 5)):
+        assert committed(raw, group, topic)[0] == (42, metadata, -1)
+        return
     assert committed(raw, group, topic) == {
         0: (42, metadata, 0),
         1: (-1, "", -1),
@@ -219,31 +215,31 @@ def test_a_commit_needs_the_current_generation_and_a_known_member_id(
 def test_a_group_with_an_empty_id_can_commit_offsets_and_be_deleted(
     raw: RawClient, topic: str
 ) -> None:
-    coordinate(raw, "")
-    assert_none(commit(raw, "", topic, 3))
-    assert committed(raw, "", topic)[0][0] == 3
-    response = raw.ask(DeleteGroupsRequest(groups_names=[""]), Prefer(2), DeleteGroupsResponse)
-    assert_none(response.results[0].error_code)
-    assert committed(raw, "", topic)[0][0] == -1
+    found = coordinate(raw, "")
+    with RawClient(found.host, found.port) as raw:
+        assert_none(commit(raw, "", topic, 3))
+        assert committed(raw, "", topic)[0][0] == 3
+        response = raw.ask(DeleteGroupsRequest(groups_names=[""]), Prefer(2), DeleteGroupsResponse)
+        assert_none(response.results[0].error_code)
+        assert committed(raw, "", topic)[0][0] == -1
 
 
 def test_offset_delete_removes_single_offsets_unless_the_group_is_subscribed(
     raw: RawClient, group: str, topic: str
 ) -> None:
-    for partition in range(3):
-        assert_none(commit(raw, group, topic, 7, partition=partition))
-
     def delete(group: str, *partitions: int) -> OffsetDeleteResponse:
         request = request_for.delete_offsets(group, {topic: partitions})
         return raw.ask(request, 0, OffsetDeleteResponse)
 
+    absent = delete(group, 0)  # before its first commit
+    for partition in range(3):
+        assert_none(commit(raw, group, topic, 7, partition=partition))
     response = delete(group, 0, 2, 9)
     assert_none(response.error_code)
     codes = {p.partition_index: p.error_code for p in response.topics[0].partitions}
     assert codes == {0: 0, 2: 0, 9: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
     found = {p: offset for p, (offset, _, _) in committed(raw, group, topic).items()}
     assert found == {0: -1, 1: 7, 2: -1}
-    absent = delete(group + "-absent", 0)
     assert_error(absent.error_code, ErrorCode.GROUP_ID_NOT_FOUND)
 
     joined = join(raw, join_request(group, topics=(topic,)))

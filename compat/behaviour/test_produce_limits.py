@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat import apache
-from kbroker.compat.behaviour.release import require, serves, versions
+from kbroker.compat.behaviour.release import serves, versions
 from kbroker.compat.behaviour.topic_requests import (
     LATEST,
     PRODUCE_VERSION,
@@ -42,13 +42,6 @@ pytestmark = [pytest.mark.item(7)]
 HOUR_MS = 3_600_000
 
 
-@pytest.fixture
-def topic(raw: RawClient, unique: Callable[[str], str]) -> str:
-    name = unique("produce")
-    make_topic(raw, name)
-    return name
-
-
 def test_a_batch_over_max_message_bytes_is_too_large(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
@@ -67,14 +60,16 @@ def test_a_batch_over_max_message_bytes_is_too_large(
 def test_a_compacted_topic_reports_each_record_without_a_key(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
-    require(raw, ProduceRequest, 8)
     name = unique("compacted")
     make_topic(raw, name, cleanup_policy="compact")
     answer = produce(raw, name, batch(b"a", b"b", key=None))
-    assert_error(answer.error_code, ErrorCode.INVALID_RECORD)
-    assert [one.batch_index for one in answer.record_errors] == [0, 1]
-    assert all(one.batch_index_error_message for one in answer.record_errors)
-    assert answer.error_message
+    if serves(raw, ProduceRequest, 8):
+        assert_error(answer.error_code, ErrorCode.INVALID_RECORD)
+        assert [one.batch_index for one in answer.record_errors] == [0, 1]
+        assert all(one.batch_index_error_message for one in answer.record_errors)
+        assert answer.error_message
+    else:  # INVALID_RECORD came with that version (KIP-467)
+        assert answer.error_code in (ErrorCode.CORRUPT_MESSAGE, ErrorCode.INVALID_RECORD)
     assert_none(produce(raw, name, batch(b"a", key=b"")).error_code)
 
 
@@ -172,7 +167,6 @@ def test_a_timestamp_too_far_in_the_future_is_refused(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
     topic = unique("future")
-    require(raw, ProduceRequest, 8)
     default = apache.chosen().key("TOPIC", "message.timestamp.after.max.ms").default
     if default == str(HOUR_MS) and serves(raw, ProduceRequest, 12):  # both came with Kafka 4.0
         make_topic(raw, topic)
@@ -182,7 +176,8 @@ def test_a_timestamp_too_far_in_the_future_is_refused(
     ahead = batch(b"a", b"b", b"c", timestamps=[now, now + 2 * HOUR_MS, now])
     answer = produce(raw, topic, ahead)
     assert_error(answer.error_code, ErrorCode.INVALID_TIMESTAMP)
-    assert [one.batch_index for one in answer.record_errors] == [1]
+    if serves(raw, ProduceRequest, 8):
+        assert [one.batch_index for one in answer.record_errors] == [1]
     assert_none(produce(raw, topic, batch(b"a", timestamps=[now - 1000 * HOUR_MS])).error_code)
 
 
@@ -239,10 +234,8 @@ def test_acks_all_succeeds_when_min_isr_exceeds_the_replication_factor(
     assert_none(produce(raw, name, batch(b"v"), acks=-1).error_code)
 
 
+@pytest.mark.usefixtures("group")  # which creates the topic
 def test_writing_to_an_internal_topic_is_refused(raw: RawClient) -> None:
-    from kbroker.compat.behaviour.groups import coordinate
-
-    coordinate(raw, "makes-the-offsets-topic")
     answer = produce(raw, "__consumer_offsets", batch(b"v"))
     assert_error(answer.error_code, ErrorCode.INVALID_TOPIC_EXCEPTION)
 

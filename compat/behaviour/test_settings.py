@@ -18,10 +18,7 @@ from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.metadata import (
-    MetadataRequest,
-    MetadataResponse,
-)
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:
     from kbroker.compat.fixtures import NewBroker

@@ -144,13 +144,12 @@ def test_share_group_members_are_fenced_by_epoch_and_may_share_a_partition(
 def test_a_share_group_is_described_and_listed(
     raw: RawClient, group: str, new_member: NewMember, topic: str
 ) -> None:
-    member = new_member()
-
     def described(name: str) -> DescribedGroup:
         request = ShareGroupDescribeRequest(group_ids=[name])
         return raw.ask(request, 1, ShareGroupDescribeResponse).groups[0]
 
-    assert_error(described(group + "-absent").error_code, ErrorCode.GROUP_ID_NOT_FOUND)
+    assert_error(described(group).error_code, ErrorCode.GROUP_ID_NOT_FOUND)
+    member = new_member()
     found = described(group)
     assert (found.error_code, found.group_state) == (0, "Stable")
     (seen,) = found.members

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.compat.behaviour.topic_requests import make_topic
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.storage.record.builder import encode_batch
@@ -21,8 +20,6 @@ from kbroker.wire.messages.produce import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from kbroker.compat.brokers import Broker
 
 
@@ -65,13 +62,6 @@ def produce(broker: Broker, topic: str, second: bytes, codec: Codec) -> str:
         request = ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[data])
         response = client.ask(request, Prefer(9), ProduceResponse)
     return ErrorCode(response.responses[0].partition_responses[0].error_code).name
-
-
-@pytest.fixture
-def topic(raw: RawClient, unique: Callable[[str], str]) -> str:
-    name = unique("strict")
-    make_topic(raw, name)
-    return name
 
 
 @pytest.mark.parametrize("codec", [Codec.NONE, Codec.GZIP])

@@ -12,6 +12,7 @@ from kbroker.compat.behaviour.topic_requests import (
     READ_COMMITTED,
     assert_error,
     assert_none,
+    broker_setting,
     fetch,
     fetch_request,
     make_topic,
@@ -30,18 +31,12 @@ from kbroker.compat.served import NotServed, Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
-from kbroker.wire.messages.describe_configs import (
-    DescribeConfigsRequest,
-    DescribeConfigsResource,
-    DescribeConfigsResponse,
-)
 from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
 from kbroker.wire.messages.list_transactions import (
     ListTransactionsRequest,
     ListTransactionsResponse,
 )
-from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 
 if TYPE_CHECKING:
@@ -54,15 +49,7 @@ if TYPE_CHECKING:
 pytestmark = [pytest.mark.item(20)]
 
 MAX_TIMEOUT = "transaction.max.timeout.ms"
-BROKER = 4  # a type of resource
 LARGEST = 2**31 - 1
-
-
-@pytest.fixture
-def topic(raw: RawClient, unique: Callable[[str], str]) -> str:
-    name = unique("ended")
-    make_topic(raw, name)
-    return name
 
 
 @pytest.fixture
@@ -71,19 +58,6 @@ def transactional_id(raw: RawClient, transactions: int, unique: Callable[[str], 
     name = unique("transactional")
     coordinate_transactions(raw, name)
     return name
-
-
-def max_timeout_ms(raw: RawClient) -> int:
-    """Return the broker's maximum transaction timeout."""
-    node_id = raw.ask(MetadataRequest(topics=[]), Prefer(12), MetadataResponse).controller_id
-    wanted = DescribeConfigsResource(
-        resource_type=BROKER, resource_name=str(node_id), configuration_keys=[MAX_TIMEOUT]
-    )
-    answer = raw.ask(DescribeConfigsRequest(resources=[wanted]), Prefer(4), DescribeConfigsResponse)
-    if not answer.results[0].configs:
-        raise NotServed(f"{MAX_TIMEOUT} is not advertised")
-    (found,) = answer.results[0].configs
-    return int(found.value or "")
 
 
 def assert_fenced(producer: TransactionalProducer, topic: str, group: str) -> None:
@@ -95,9 +69,10 @@ def assert_fenced(producer: TransactionalProducer, topic: str, group: str) -> No
         assert_error(producer.add(topic, 0, version=version), old if version < 2 else new)
     for version in served_versions(raw, AddOffsetsToTxnRequest):
         assert_error(producer.add_group(group, version=version), old if version < 2 else new)
-    # Without KIP-890, the group's coordinator knows only the epochs that have written to it.
-    is_verified = serves(raw, TxnOffsetCommitRequest, 4)
-    for version in served_versions(raw, TxnOffsetCommitRequest, last=5) if is_verified else ():
+    # Without KIP-890, a commit after InitProducerId could leave a hanging transaction.
+    commit = producer.commit_request(group, topic, {}, metadata="")
+    is_safe = raw.terms is None or raw.terms.guard.allows(commit)
+    for version in served_versions(raw, TxnOffsetCommitRequest, last=5) if is_safe else ():
         assert_error(producer.txn_offset_commit(group, topic, 1, version=version), old)
     for version in served_versions(raw, EndTxnRequest, last=BUMPING_END_VERSION - 1):
         for committed in (True, False):
@@ -109,7 +84,8 @@ def assert_fenced(producer: TransactionalProducer, topic: str, group: str) -> No
 def test_a_transaction_timeout_outside_its_bounds_is_refused(
     raw: RawClient, transactional_id: str, version: int
 ) -> None:
-    longest = max_timeout_ms(raw)
+    if not (longest := int(broker_setting(raw, MAX_TIMEOUT) or 0)):
+        raise NotServed(f"{MAX_TIMEOUT} is not advertised")
     too_long = {longest + 1, LARGEST} if longest < LARGEST else set()
     for timeout in (0, -1, *too_long):
         answer = init_producer_id(raw, transactional_id, timeout_ms=timeout, version=version)
@@ -170,6 +146,9 @@ def test_a_second_producer_aborts_the_first_ones_transaction_and_fences_it(
     topic_id = make_topic(raw, topic)
     first = new_producer()
     assert_none(first.send(topic, b"1").error_code)
+    if not serves(raw, TxnOffsetCommitRequest, 4):
+        # Without KIP-890, the group's coordinator learns of the new epoch only from a marker.
+        assert_none(first.commit_offset(group, topic, 1))
     second = new_producer(first.name)
     assert second.id == first.id
     assert second.epoch > first.epoch
@@ -306,7 +285,7 @@ def test_transactions_v2_fence_the_epoch_of_the_previous_transaction(
 
 
 def test_a_transaction_is_described_and_listed(
-    raw: RawClient, new_producer: NewProducer, topic: str
+    raw: RawClient, new_producer: NewProducer, topic: str, transactional_id: str
 ) -> None:
     producer = new_producer(timeout_ms=50_000)
 
@@ -335,5 +314,5 @@ def test_a_transaction_is_described_and_listed(
     comes_to(lambda: describe_transaction(raw, name).transaction_state, "CompleteCommit")
     assert listed("CompleteCommit") == [(name, "CompleteCommit")]
     assert describe_transaction(raw, name).topics == []
-    absent = describe_transaction(raw, name + "-absent")
+    absent = describe_transaction(raw, transactional_id)  # no producer has used it
     assert_error(absent.error_code, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)

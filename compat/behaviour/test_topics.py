@@ -46,11 +46,7 @@ from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsResponse,
     TopicRequest,
 )
-from kbroker.wire.messages.metadata import (
-    MetadataRequest,
-    MetadataRequestTopic,
-    MetadataResponse,
-)
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from kbroker.wire.messages.produce import ProduceRequest
 
 if TYPE_CHECKING:
@@ -97,7 +93,6 @@ def delete(raw: RawClient, *topics: DeleteTopicState) -> list[tuple[str | None, 
 def test_valid_topics_are_created_although_others_in_the_request_are_refused(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
-    require(raw, CreateTopicsRequest, 5)
     good, also = unique("good"), unique("also")
     make_topic(raw, also)
     twice, slash, zero, many, none, conf, value = map(
@@ -107,16 +102,16 @@ def test_valid_topics_are_created_although_others_in_the_request_are_refused(
     found = create(
         raw,
         new_topic(good, 3, 1, retention_ms="1234"),
-        new_topic(also),
-        new_topic(slash),
-        new_topic(long),
-        new_topic(zero, 0),
-        new_topic(many, 1, 2),
+        new_topic(also, 1, 1),
+        new_topic(slash, 1, 1),
+        new_topic(long, 1, 1),
+        new_topic(zero, 0, 1),
+        new_topic(many, 1, 1000),
         new_topic(none, 1, 0),
         new_topic(conf, 1, 1, no_such_key="1"),
         new_topic(value, 1, 1, retention_ms="soon"),
-        new_topic(twice),
-        new_topic(twice),
+        new_topic(twice, 1, 1),
+        new_topic(twice, 1, 1),
     )
     errors = {name: ErrorCode(one.error_code).name for name, one in found.items()}
     assert errors == {
@@ -131,8 +126,10 @@ def test_valid_topics_are_created_although_others_in_the_request_are_refused(
         value: "INVALID_CONFIG",
         twice: "INVALID_REQUEST",
     }
-    for name, one in found.items():
+    for name, one in found.items() if serves(raw, CreateTopicsRequest, 1) else ():
         assert bool(one.error_message) == (name != good), name
+    if not serves(raw, CreateTopicsRequest, 5):
+        return  # the response does not describe the topic
     assert (found[good].num_partitions, found[good].replication_factor) == (3, 1)
     assert any(found[good].topic_id) == serves(raw, CreateTopicsRequest, 7)
     configs = {config.name: config for config in found[good].configs or ()}
@@ -152,9 +149,11 @@ def test_an_empty_name_and_a_period_are_no_topic_names(raw: RawClient) -> None:
 def test_partitions_and_replication_factor_of_minus_one_use_the_broker_defaults(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
-    require(raw, CreateTopicsRequest, 5)
+    require(raw, CreateTopicsRequest, 4)
     (one,) = create(raw, new_topic(unique("default"))).values()
-    assert (one.error_code, one.num_partitions, one.replication_factor) == (0, 1, 1)
+    if serves(raw, CreateTopicsRequest, 5):
+        assert (one.error_code, one.num_partitions, one.replication_factor) == (0, 1, 1)
+    assert_none(one.error_code)
 
 
 def test_validate_only_creates_nothing(raw: RawClient, unique: Callable[[str], str]) -> None:

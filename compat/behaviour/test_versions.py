@@ -1,4 +1,4 @@
-"""Every advertised API version gets a response in that version's format."""
+"""The advertised versions of common APIs get responses in their own formats."""
 
 from __future__ import annotations
 
@@ -40,10 +40,10 @@ ASKED: Mapping[int, Mapping[str, object]] = {
 }
 
 
-def test_every_advertised_api_version_returns_a_well_formed_response(
+def test_every_advertised_version_of_common_apis_returns_a_well_formed_response(
     broker: Broker, unique: Callable[[str], str]
 ) -> None:
-    """Each response is decoded to its last byte, all on one connection."""
+    """Each response is decoded to its last byte. Each request has a connection of its own."""
     wrong = []
     asked = {**ASKED, ApiKey.HEARTBEAT: {"group_id": unique("nobody")}}
     with RawClient(broker.host, broker.port) as raw:

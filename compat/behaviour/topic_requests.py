@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts
-from kbroker.compat.placing import placed
+from kbroker.compat.placing import home_node, placed
 from kbroker.compat.served import BLIND_WAIT_S, NotServed, Prefer, require_configs
 from kbroker.storage.record.batch import HEADER, BatchHeader, Record, records
+from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, ProtocolError
 from kbroker.wire.messages.create_topics import (
     CreatableTopic,
@@ -17,23 +19,15 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
-from kbroker.wire.messages.fetch import (
-    FetchRequest,
-    FetchResponse,
-    PartitionData,
+from kbroker.wire.messages.describe_configs import (
+    DescribeConfigsRequest,
+    DescribeConfigsResource,
+    DescribeConfigsResponse,
 )
-from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartitionResponse,
-    ListOffsetsResponse,
-)
-from kbroker.wire.messages.metadata import (
-    MetadataResponse,
-    MetadataResponseTopic,
-)
-from kbroker.wire.messages.produce import (
-    PartitionProduceResponse,
-    ProduceResponse,
-)
+from kbroker.wire.messages.fetch import FetchRequest, FetchResponse, PartitionData
+from kbroker.wire.messages.list_offsets import ListOffsetsPartitionResponse, ListOffsetsResponse
+from kbroker.wire.messages.metadata import MetadataResponse, MetadataResponseTopic
+from kbroker.wire.messages.produce import PartitionProduceResponse, ProduceResponse
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -115,6 +109,18 @@ def describe(raw: RawClient, name: str) -> MetadataResponseTopic:
     """Return a topic's metadata without creating the topic."""
     request = request_for.metadata(name, allow_auto_topic_creation=False)
     return raw.ask(request, Prefer(12), MetadataResponse).topics[0]
+
+
+def broker_setting(raw: RawClient, key: str) -> str | None:
+    """Return a config of the broker that raw requests go to, or None if it does not tell."""
+    node_id = home_node()
+    if node_id is None:
+        node_id = raw.ask(request_for.metadata(), Prefer(12), MetadataResponse).brokers[0].node_id
+    wanted = DescribeConfigsResource(ResourceType.BROKER, str(node_id), [key])
+    with suppress(NotServed, ProtocolError):
+        response = raw.ask(DescribeConfigsRequest([wanted]), Prefer(4), DescribeConfigsResponse)
+        return next((c.value for r in response.results for c in r.configs if c.name == key), None)
+    return None
 
 
 def produce(

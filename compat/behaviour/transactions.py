@@ -13,12 +13,8 @@ from kbroker.compat.kit.producers import (
 from kbroker.compat.kit.waiting import read_until
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.add_offsets_to_txn import (
-    AddOffsetsToTxnResponse,
-)
-from kbroker.wire.messages.add_partitions_to_txn import (
-    AddPartitionsToTxnResponse,
-)
+from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnResponse
+from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnResponse
 from kbroker.wire.messages.describe_transactions import (
     DescribeTransactionsResponse,
     TransactionState,
@@ -26,9 +22,7 @@ from kbroker.wire.messages.describe_transactions import (
 from kbroker.wire.messages.end_txn import EndTxnResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorResponse
 from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
-from kbroker.wire.messages.txn_offset_commit import (
-    TxnOffsetCommitResponse,
-)
+from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitResponse
 
 from .topic_requests import (
     LATEST,

@@ -23,9 +23,7 @@ from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import set_base_offset
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.offset_fetch import (
-    OffsetFetchResponse,
-)
+from kbroker.wire.messages.offset_fetch import OffsetFetchResponse
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

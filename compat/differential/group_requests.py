@@ -6,6 +6,7 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.kit import request_for
+from kbroker.compat.placing import is_elsewhere
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -173,12 +174,14 @@ def probe_commit(peer: Peer, step: str, request: Message, version: int) -> None:
 def await_coordinator(peer: Peer, *groups: str) -> None:
     """Wait until the groups can be used: Apache Kafka loads its coordinators after its start."""
     for group in groups:
-        peer.until(
+        found = peer.until(
             FindCoordinatorRequest(coordinator_keys=[group]),
             peer.last(FindCoordinatorRequest),
             FindCoordinatorResponse,
             lambda answer: not answer.coordinators[0].error_code,
-        )
+        ).coordinators[0]
+        if is_elsewhere(found.node_id):
+            continue  # a scenario that uses its groups does not run on a larger cluster
         peer.wait(
             OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=[])]),
             9,

@@ -22,7 +22,7 @@ from kbroker.compat.compare import ABSENT
 
 from .areas import AREAS
 from .impact import WORDING, is_error, leaf, outcome_of
-from .results import ORDER, Outcome
+from .results import ORDER, Outcome, renamed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -287,7 +287,7 @@ def _entry(entry: dict[str, Any], where: str) -> Accepted:
         values = entry.get(key)
         if not (isinstance(values, list) and all(isinstance(one, str) for one in values)):
             raise ValueError(f"{where} needs `{key}`, a list of strings")
-        entry[key] = tuple(one.strip() for one in values)
+        entry[key] = tuple(renamed(one.strip()) for one in values)
     return Accepted(**entry)
 
 

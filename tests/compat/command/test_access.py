@@ -90,7 +90,7 @@ def test_a_request_before_the_login_may_be_refused_in_any_way_but_not_served(err
 @pytest.fixture
 def secured():
     """Provide the arguments that reach a broker with an authorizer, and an admin's connection."""
-    with own_broker(secure=True) as kafka:
+    with own_broker(secure=True, settings={"connections.max.reauth.ms": 600_000}) as kafka:
         path, address = Path(kafka.secure_dir, "admin.properties"), Address.parse(kafka.bootstrap)
         with Asker(address.host, address.port, login=Login(str(path))) as admin:
             yield (kafka.bootstrap, f"--command-config={path}"), admin

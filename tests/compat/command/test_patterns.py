@@ -12,6 +12,7 @@ from kbroker.compat.reports.results import Check, Outcome
 from .runs import KNOWN, error, findings
 
 ALL_AREAS = [Check(area, area) for area in AREAS]
+RENAMED = "a/test_every_advertised_version_of_common_apis_returns_x"
 FIXED = Check(KNOWN.id, "produce", Outcome.EQUAL)
 
 
@@ -27,6 +28,7 @@ FIXED = Check(KNOWN.id, "produce", Outcome.EQUAL)
         (1, "a=*", "a=b", False),
         (1, "a=*", "a=*", True),
         (1, "a: one", "a: one #again", True),
+        (2, "a/test_every_advertised_api_version_returns_x", RENAMED, True),
     ],
 )
 def test_only_an_asterisk_of_format_2_is_a_wildcard(tmp_path, form, pattern, step, is_accepted):
