@@ -198,6 +198,12 @@ KEPT = {
     "batches stored behind an unacknowledged one made it expire": replace(
         RecordStorm.of(56, nodes=3), features=(JAVA_PRODUCER,)
     ),
+    "the successor of an emptied leader had uncommitted records, which the model took as kept": (
+        replace(
+            RecordStorm.of(700032, nodes=3),
+            features=(JAVA_PRODUCER, AGE, OPERATOR, MISTAKES, RANDOM_TURNS),
+        )
+    ),
     "a killed node waited for a thread that the simulator had ended": without_overload(
         5368, nodes=5
     ),

@@ -151,7 +151,10 @@ class Elections:
         epoch = partition.leader_epoch
         # An offline replica begins no epoch, and appends nothing.
         end_offset = partition.log_end_offset if partition.offline else partition.epoch_start
-        is_short = end_offset < history.end_offset
+        kept_end_offset = end_offset
+        if self._replaces_emptied(epoch):
+            kept_end_offset = min([end_offset, *self._diverging_offsets(replica)])
+        is_short = kept_end_offset < history.end_offset
         causes = {replica.destroyed.get(each) for each in history.lacking(replica) - history.gaps}
         if not (is_short or Cause.POWER_LOSS in causes):
             return
@@ -179,7 +182,13 @@ class Elections:
             raise Violation(f"{what}. Only {failed} of its replicas have crashed or lost records")
         if is_short:
             history.allow(Limit.LAST_ELIGIBLE, epoch)
-            history.rewind(epoch, end_offset)
+            history.rewind(epoch, kept_end_offset)
+
+    def _diverging_offsets(self, replica: Replica) -> list[int]:
+        """Return where the replica has an older leader's record instead of the committed one."""
+        epochs = {each.offset: each.epoch for each in replica.files.records if not each.is_corrupt}
+        lacking = self._history.lacking(replica)
+        return [each.offset for each in lacking if epochs.get(each.offset, each.epoch) < each.epoch]
 
     def _replaces_emptied(self, epoch: int) -> bool:
         """Return whether the last leader is emptied, or a replica that was eligible after it."""
