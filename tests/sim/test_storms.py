@@ -24,7 +24,6 @@ from kbroker.broker.partitions.partition import Partition
 from kbroker.storage.log.unified_log import Log
 from tests.kit.seeds import slow_after_first
 
-from .checks import early_appends
 from .checks.audit import table, uncompared
 from .checks.model import Model, Violation
 from .clients.long_lived import Client
@@ -35,11 +34,9 @@ from .faults.features import (
     AUTHORIZER,
     COMPACTED_TRANSACTIONS,
     FULL_DISK,
-    JAVA_PRODUCER,
     MISTAKES,
     OPERATOR,
     RANDOM_TURNS,
-    SILENT_LEADERS,
 )
 from .faults.mistakes import KINDS as MISTAKE_KINDS
 from .storm import AUDITED_SEEDS, SEEDS, failure, shrunk
@@ -195,6 +192,7 @@ KEPT = {
     "a deposed coordinator acknowledged a commit": RecordStorm.of(6036, nodes=3),
     "a reader without a leader epoch was out of range at a follower": RecordStorm.of(6099, nodes=3),
     "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),
+<<<<<<< HEAD
     "batches stored behind an unacknowledged one made it expire": replace(
         RecordStorm.of(56, nodes=3), features=(JAVA_PRODUCER,)
     ),
@@ -204,6 +202,9 @@ KEPT = {
             features=(JAVA_PRODUCER, AGE, OPERATOR, MISTAKES, RANDOM_TURNS),
         )
     ),
+=======
+    "batches stored behind an unacknowledged one made it expire": RecordStorm.of(56, nodes=3),
+>>>>>>> parent of d5093a927 (Keep the seed of pipelined Produce on the early path, and describe that path's checks)
     "a killed node waited for a thread that the simulator had ended": without_overload(
         5368, nodes=5
     ),
@@ -303,16 +304,6 @@ def test_simulations_that_once_found_a_bug_now_pass(storm: RecordStorm) -> None:
 @pytest.mark.parametrize("seed", slow_after_first([3001, 3002]))
 def test_three_node_fault_simulations_violate_no_invariant(seed: int) -> None:
     assert failure(RecordStorm(seed, nodes=3)) is None
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("is_java", [False, True])
-def test_a_silent_leader_violates_no_invariant_and_only_java_has_early_appends(is_java):
-    features = (SILENT_LEADERS, JAVA_PRODUCER) if is_java else (SILENT_LEADERS,)
-    counts = Counter()
-    assert failure(RecordStorm(3, nodes=3, clients=(), features=features), counts=counts) is None
-    assert counts["fault: silent leader", ""]
-    assert {counts[line, ""] > 0 for line in early_appends.LINES} == {is_java}
 
 
 def test_a_three_node_fault_simulation_as_3_9_violates_no_invariant():
