@@ -224,27 +224,6 @@ MUTANTS = [
         nodes=3,
     ),
     Mutant(
-        "early appends leave no gap, and store five batches",
-        "kbroker/broker/server/produce_ahead.py",
-        "< AHEAD_MAX and self._has_gap_behind_first()",
-        "<= AHEAD_MAX and (self._previews or self._preview_next())",
-        nodes=3,
-    ),
-    Mutant(
-        "early appends leave no gap, but store at most four batches",
-        "kbroker/broker/server/produce_ahead.py",
-        "and self._has_gap_behind_first()",
-        "and (self._previews or self._preview_next())",
-        nodes=3,
-    ),
-    Mutant(
-        "early appends get their responses out of order",
-        "kbroker/broker/server/produce_ahead.py",
-        "self.owed.append(response)",
-        "self.owed.appendleft(response)",
-        nodes=3,
-    ),
-    Mutant(
         "a streams task becomes active while another process still runs it",
         "kbroker/broker/coordinators/group/streams/reconciliation.py",
         " if task not in group.active_tasks",
@@ -539,21 +518,6 @@ OF_DIRECTED_TESTS = [
         "current.started_ms if is_open else now_ms",
         "now_ms",
         scenario="tests/kbroker/broker/coordinators/transaction/test_shard.py",
-    ),
-    # Clients retry after any disconnect, so the simulations cannot tell these two from the product.
-    Mutant(
-        "a stopping connection drops the responses to its early appends",
-        "kbroker/broker/server/connection.py",
-        "if self._ahead is not None:\n                self._send_owed(",
-        "if self._ahead is not None and not self.is_ending:\n                self._send_owed(",
-        scenario="tests/kbroker/broker/server/test_produce_ahead.py",
-    ),
-    Mutant(
-        "the early appends of a closed connection go on waiting",
-        "kbroker/broker/server/connection.py",
-        "self._ahead.abandon()",
-        "pass",
-        scenario="tests/kbroker/broker/server/test_produce_ahead.py",
     ),
     Mutant(
         "a record from before a decision proves that the coordinator is not replaced",

@@ -36,7 +36,6 @@ from kbroker.common.releases.release import DEFAULT, NAMES
 
 from .checks.audit import table, uncompared
 from .checks.broker_rights import allow_cluster_action, checking_denials, with_authorizer
-from .checks.early_appends import counting_early_appends
 from .checks.model import Model, Violation
 from .faults.age import aged_settings, high_producer_epochs
 from .faults.features import AGE, AUTHORIZER, RANDOM_TURNS, features_of
@@ -151,7 +150,7 @@ def run(storm: Storm, trace: Trace | None = None, counts: Counts | None = None) 
         if AUTHORIZER in storm.features:
             await cluster.ready()
             await allow_cluster_action(cluster)
-        with checking_denials(cluster, model), counting_early_appends(model):
+        with checking_denials(cluster, model):
             await storm.happen(cluster, model)
         for node in cluster.nodes:
             _check_ends(node, model)

@@ -192,19 +192,7 @@ KEPT = {
     "a deposed coordinator acknowledged a commit": RecordStorm.of(6036, nodes=3),
     "a reader without a leader epoch was out of range at a follower": RecordStorm.of(6099, nodes=3),
     "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),
-<<<<<<< HEAD
-    "batches stored behind an unacknowledged one made it expire": replace(
-        RecordStorm.of(56, nodes=3), features=(JAVA_PRODUCER,)
-    ),
-    "the successor of an emptied leader had uncommitted records, which the model took as kept": (
-        replace(
-            RecordStorm.of(700032, nodes=3),
-            features=(JAVA_PRODUCER, AGE, OPERATOR, MISTAKES, RANDOM_TURNS),
-        )
-    ),
-=======
     "batches stored behind an unacknowledged one made it expire": RecordStorm.of(56, nodes=3),
->>>>>>> parent of d5093a927 (Keep the seed of pipelined Produce on the early path, and describe that path's checks)
     "a killed node waited for a thread that the simulator had ended": without_overload(
         5368, nodes=5
     ),

@@ -105,8 +105,6 @@ class FetchPartition:
                 self.end_idling()
             elif appended_bytes:
                 session.appends_missing -= 1
-                if self.partition is not None and self.partition.is_appending_early:
-                    session.early_appends += 1
                 if self.idle_follower is not None:
                     self.end_idling()
             session.due[self] = None
@@ -140,7 +138,6 @@ class FetchSession:
         "appends_missing",
         "created_ms",
         "due",
-        "early_appends",
         "epoch",
         "fetched_ms",
         "follower_clock",
@@ -177,7 +174,6 @@ class FetchSession:
         # For a follower, the number of further appends expected soon at the producers' recent pace.
         # Never above 0 for a consumer.
         self.appends_missing = 0
-        self.early_appends = 0  # since the last response (`server/produce_ahead.py`)
         self._appends_expected = 0  # after the last response
         self._appends = 0  # between the last two responses
         self._next_place = 0
@@ -251,13 +247,8 @@ class FetchSession:
         self._next_place += 1
 
     def answered(self) -> None:
-        """Update the expected appends after a follower received records.
-
-        Early appends raise no expectation. Otherwise the last batch of each burst would wait for
-        more, although its producer has none.
-        """
-        appends = self._appends_expected - self.appends_missing - self.early_appends
-        self.early_appends = 0
+        """Update the expected appends after a follower received records."""
+        appends = self._appends_expected - self.appends_missing
         self._appends_expected = self.appends_missing = max(appends, self._appends)
         self._appends = appends
 

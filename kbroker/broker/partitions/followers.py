@@ -67,7 +67,6 @@ class Follower:
     __slots__ = (
         "broker_epoch",
         "caught_up_ms",
-        "client_id",
         "end_offset",
         "fetched_ms",
         "leader_end",
@@ -83,7 +82,6 @@ class Follower:
         self.fetched_ms = LONG_AGO_MS
         self.leader_end = UNKNOWN  # when it last fetched
         self.reporter: Reporter | None = None  # of this state
-        self.client_id: str | None = None  # of its last fetch
 
     def change_reporter(self, reporter: Reporter) -> None:
         """Note that another fetch has overwritten this state.
@@ -182,13 +180,6 @@ class Followers:
     def all(self) -> Iterable[tuple[int, Follower]]:
         """Pairs of broker id and follower."""
         return self._by_id.items()
-
-    def fetch_as(self, client_id: str) -> bool:
-        """Return whether each is live, and has fetched with this client id since it registered."""
-        for broker_id, follower in self._by_id.items():
-            if follower.client_id != client_id or not self._is_eligible(broker_id, follower):
-                return False
-        return True
 
     def forget_reporters(self) -> None:
         """Drop the reporters, which would keep a deleted replica in a reference cycle."""

@@ -78,7 +78,6 @@ class Partition:
         "followers",
         "high_watermark",
         "index",
-        "is_appending_early",
         "isr_keeper",
         "leader_epoch",
         "leader_id",
@@ -123,7 +122,6 @@ class Partition:
         # Called after the first append in a leader epoch. The table sets it.
         self.on_new_epoch: Callable[[Partition], None] | None = None
         self.removed = False
-        self.is_appending_early = False  # for its listeners (`server/produce_ahead.py`)
         self.counts: TopicCounts | None = None  # while metrics are on
         self.request_flush = request_flush
         self._store = store

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from math import inf
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import trio
 
@@ -36,7 +36,6 @@ class DelayedOperation(Generic[T]):
 
     __slots__ = ("_callbacks", "deadline_s", "is_due", "on_change", "result")
 
-    is_produce: ClassVar[bool] = False  # it is a `DelayedProduce`, whose module is loaded on demand
     result: T  # set once `try_complete` has returned True
 
     def __init__(self, deadline_s: float) -> None:

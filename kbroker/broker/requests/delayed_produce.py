@@ -41,8 +41,6 @@ class DelayedProduce(DelayedOperation[ProduceResponse | None]):
 
     __slots__ = ("_callback", "_ctx", "_done_count", "_has_response", "_pending", "_response")
 
-    is_produce = True
-
     def __init__(
         self,
         request: ProduceRequest,

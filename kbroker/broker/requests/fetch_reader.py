@@ -294,7 +294,6 @@ class FetchReader:
         )
         assert partition.followers is not None
         follower = partition.followers[self.replica_id]
-        follower.client_id = self.ctx.client_id
         if follower.reporter is not want:
             follower.change_reporter(want)
         if want.fetch_offset == log.log_end_offset and want.session is not None:

@@ -1,8 +1,9 @@
 """One client connection: serves its requests one at a time. `connection_state.py` has its states.
 
 A request has no effect until the previous one is complete and its response has been written to the
-socket, as when Kafka mutes a channel. Idempotent producers rely on this, because a broker remembers
-only five batches of each. `produce_ahead.py` has the one exception, and says why it is safe.
+socket, as when Kafka mutes a channel. Idempotent producers rely on this: a broker remembers only
+five batches of each, so it must not store batches behind one that it has not acknowledged. And when
+that one times out, producers send the others again under a new epoch, which would store them twice.
 
 A connection has no task. The poller calls `read` when bytes arrive, and the purgatory calls
 `resume` when a wait is over. Neither sends: each returns `_send_and_continue`, which the caller
@@ -39,7 +40,6 @@ from .receiving import ReceiveBuffer
 from .sending import Sender, send_some
 
 if TYPE_CHECKING:
-    from collections import deque
     from collections.abc import Callable
 
     from kbroker.broker.requests.memory import RequestMemory
@@ -51,10 +51,8 @@ if TYPE_CHECKING:
     from .encoding import ResponseFrame
     from .held_responses import Send
     from .large_responses import UnsentResponses
-    from .produce_ahead import ProduceAhead
     from .purgatory import Purgatory
     from .readiness import ReadinessSource
-    from .route import Dispatched
     from .sasl_session import SaslSession
 
 # A connection with many buffered requests lets others run after reaching one of these.
@@ -83,7 +81,6 @@ class Connection:
     """Serves one transport until either side ends it, and closes it then."""
 
     __slots__ = (
-        "_ahead",
         "_is_muted",
         "_received",
         "_response",
@@ -107,7 +104,6 @@ class Connection:
         self._response: ResponseFrame = NO_RESPONSE  # while RESPONDING
         self._ticket = 0  # in the purgatory, while DELAYED, SENDING or PAUSED
         self._is_muted = False  # the poller does not watch its socket
-        self._ahead: ProduceAhead | None = None  # once a Produce has had to wait
         shared.readiness.add(transport, self)
 
     # The path of a request, in order.
@@ -116,7 +112,7 @@ class Connection:
         """Receive the bytes that have arrived, and handle the first request. Implements Reader."""
         try:
             if self.state is not READING:
-                self._read_during_wait()
+                self._postpone_reading()
             elif self._received.receive(self._transport):
                 self.waits_since = now_s
                 self.info.validated_bytes = 0
@@ -138,19 +134,12 @@ class Connection:
         else:
             response = dispatcher.dispatch(frame, self.info)
             self._received.drop(frame)
-            if self._ahead is not None:
-                self._ahead.note_dispatch(response)
             if isinstance(response, DelayedOperation):
-                self._wait_for_response(response)
+                self._wait_for(response, DELAYED)
             else:
                 self._response = response
                 self._enter(RESPONDING)
         return self.state
-
-    def _wait_for_response(self, operation: DelayedOperation[Any]) -> None:
-        self._wait_for(operation, DELAYED)
-        if operation.is_produce and not self.is_ending:
-            self._produce_ahead(operation)
 
     def _wait_for(self, operation: DelayedOperation[Any], state: State) -> None:
         """Stay in `state` until the purgatory has completed the operation, and calls `resume`."""
@@ -164,8 +153,7 @@ class Connection:
         self.waits_since = now_s
         self.info.validated_bytes = 0
         if self.state is DELAYED:
-            ahead = self._ahead
-            self._response = result if ahead is None else ahead.with_ready_responses(result)
+            self._response = result
             self._enter(RESPONDING)
         else:  # SENDING or PAUSED: there is nothing to send, but requests may be buffered
             self._enter(READING)
@@ -176,8 +164,6 @@ class Connection:
         try:
             if self.state is RESPONDING:
                 self._send_response()
-            if self._ahead is not None:
-                self._send_owed(self._ahead.owed)
             if self._received.size:
                 self._serve_pipelined()
             if self.state is READING:  # it waits for nothing but the client
@@ -218,43 +204,6 @@ class Connection:
             self.state = state
         elif self.state is not CLOSED:  # a handler may close its own connection, and that is final
             raise AssertionError(f"a connection cannot go from {self.state.name} to {state.name}")
-
-    # Produce requests that are appended early.
-
-    def _produce_ahead(self, waiting: DelayedOperation[Any]) -> None:
-        """Append what may be appended behind a Produce that waits, and read on for more."""
-        if self._ahead is None:
-            from .produce_ahead import ProduceAhead
-
-            self._ahead = ProduceAhead(self._received, self._shared, self.info)
-            self._ahead.note_dispatch(waiting)
-        if self._received.size:
-            self._ahead.append_received()
-        if self._is_muted and self._ahead.wants_bytes:
-            self._unmute()
-
-    def _read_during_wait(self) -> None:
-        """Receive the requests behind a Produce that waits for replicas, or else stop reading."""
-        ahead = self._ahead
-        if ahead is not None and ahead.wants_bytes and self.state is DELAYED and not self.is_ending:
-            has_input = self._received.receive(self._transport)
-            self._received.keep()
-            if has_input:
-                self.info.validated_bytes = 0
-                ahead.append_received()
-                return
-        self._postpone_reading()
-
-    def _send_owed(self, owed: deque[Dispatched]) -> None:
-        """Send the responses of the early requests, until one must wait."""
-        while owed and self.state is READING:
-            response = owed.popleft()
-            if isinstance(response, DelayedOperation):
-                self._wait_for_response(response)
-            else:
-                self._response = response
-                self._enter(RESPONDING)
-                self._send_response()
 
     # The other waits.
 
@@ -329,8 +278,6 @@ class Connection:
         self._enter(CLOSED)
         self.is_ending = True
         self._shared.purgatory.cancel(self._ticket)
-        if self._ahead is not None:
-            self._ahead.abandon()
         self._shared.memory.forget(self._memory_freed)
         self._received.clear()
         self._mute()

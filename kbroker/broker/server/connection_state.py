@@ -1,8 +1,7 @@
 """The states of a client connection, and the transitions between them.
 
 A Produce goes from READING to RESPONDING and back. If it must wait for followers or for a flush, it
-is DELAYED in between. Only READING takes a request, so requests take effect one at a time, except
-for those that `produce_ahead.py` appends while the connection is DELAYED.
+is DELAYED in between. Only READING takes a request, so requests take effect one at a time.
 """
 
 from __future__ import annotations

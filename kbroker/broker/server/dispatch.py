@@ -21,7 +21,7 @@ from kbroker.wire.errors import ProtocolError
 from kbroker.wire.frame import request_header_fields
 from kbroker.wire.limits import NO_LIMITS
 
-from .decoding import DECODED_AT_ONCE_BYTES_MAX, WIDE_DECODINGS_MAX, RequestDecoder
+from .decoding import WIDE_DECODINGS_MAX, RequestDecoder
 from .encoding import ResponseEncoder
 from .large_responses import LargeResponses, UnsentResponses
 from .metadata_cache import CachingRoute, MetadataCache
@@ -36,7 +36,6 @@ if TYPE_CHECKING:
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Message
-    from kbroker.wire.messages.produce import ProduceRequest
 
     from .quotas import ClientQuotas
     from .route import Dispatched
@@ -104,34 +103,6 @@ class Dispatcher:
             route.large_responses,
         )
         return route.dispatch(frame, body_position, ctx)
-
-    @property
-    def allows_produce_ahead(self) -> bool:
-        """Whether a Produce may be served before its turn (`produce_ahead.py`)."""
-        return not (
-            ApiKey.PRODUCE in self._intercepts
-            or self.services.image.kept.quotas
-            or self.memory.is_limited
-            or self.services.config.is_strict
-        )
-
-    def decode_produce(
-        self, frame: memoryview, connection: ConnectionInfo
-    ) -> tuple[ProduceRequest, RequestContext] | None:
-        """Decode a frame without serving it. Return None unless it is a small and valid Produce."""
-        if len(frame) > min(DECODED_AT_ONCE_BYTES_MAX, self.request_bytes_max):
-            return None
-        try:
-            key, version, correlation_id, client_id, position = request_header_fields(
-                frame, self.limits
-            )
-            route = self._routes.get((key, version))
-            if key != ApiKey.PRODUCE or not isinstance(route, Route):
-                return None
-            ctx = RequestContext(self.services, connection, key, version, correlation_id, client_id)
-            return cast("ProduceRequest", route.decode(frame, position, ctx)), ctx
-        except (ProtocolError, CloseConnection):
-            return None  # it closes the connection when it is its turn
 
     def _add_route(self, routes: Routes, key: int, version: int) -> Route | CachingRoute:
         api = self._apis.get(key)

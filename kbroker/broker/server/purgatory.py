@@ -5,7 +5,7 @@ completes a Produce. So the poller handles requests inside `call_then_complete_d
 those responses without another pass of the event loop. An alarm serves deadlines, and whatever else
 makes an operation due.
 
-Limit: a connection has at most one delayed operation here.
+Limit: a connection has at most one delayed operation.
 """
 
 from __future__ import annotations

@@ -73,21 +73,6 @@ class ReceiveBuffer:
         start = self._start + SIZE_BYTES
         return self._buffer[start : start + size] if SIZE_BYTES + size <= self.size else None
 
-    def frame_at(self, position: int) -> memoryview | None:
-        """Return the frame that begins `position` bytes behind the first, if it is complete."""
-        left = self.size - position - SIZE_BYTES
-        if left < 0:
-            return None
-        start = self._start + position + SIZE_BYTES
-        (size,) = _unpack_size(self._buffer, start - SIZE_BYTES)
-        return self._buffer[start : start + size] if 0 <= size <= left else None
-
-    @property
-    def has_room(self) -> bool:
-        """Whether more bytes fit into a pooled buffer that needs no reservation and no copy."""
-        is_short = self._memory.is_limited or self._pool.is_scarce
-        return self.size < POOLED_BUFFER_BYTES and not is_short
-
     def drop(self, frame: memoryview) -> None:
         """Forget the first frame, whose bytes may be overwritten from now on."""
         frame_bytes = SIZE_BYTES + len(frame)
@@ -133,7 +118,7 @@ class ReceiveBuffer:
             self._memory.give_back(reserved)
 
     def _make_space(self) -> memoryview:
-        """Return free space that follows the received bytes."""
+        """Return free space that follows the incomplete frame."""
         if len(self._buffer) < POOLED_BUFFER_BYTES:
             self._move_to(self._pool.take())
         elif self._start:

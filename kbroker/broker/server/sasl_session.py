@@ -35,7 +35,6 @@ from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHands
 from .decoding import DECODED_AT_ONCE_BYTES_MAX
 
 if TYPE_CHECKING:
-    from kbroker.broker.requests.services import RequestContext
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.common.network.transport import Transport
     from kbroker.security.authentication.sasl.exchange import ServerStep, Success
@@ -43,7 +42,6 @@ if TYPE_CHECKING:
     from kbroker.wire.frame import RequestHeader
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Message
-    from kbroker.wire.messages.produce import ProduceRequest
 
     from .dispatch import Dispatcher
     from .route import Dispatched
@@ -87,17 +85,6 @@ class SaslSession:
         except ProtocolError:
             # The decoder's message may quote a part of a credential.
             raise CloseConnection("malformed request during the SASL login") from None
-
-    @property
-    def allows_produce_ahead(self) -> bool:
-        """Whether the dispatcher does, and the session has not expired."""
-        return trio.current_time() < self._expires_s and self._dispatcher.allows_produce_ahead
-
-    def decode_produce(
-        self, view: memoryview, connection: ConnectionInfo
-    ) -> tuple[ProduceRequest, RequestContext] | None:
-        """Decode a frame as `Dispatcher.decode_produce` does. A new login is no Produce."""
-        return self._dispatcher.decode_produce(view, connection)
 
     def _is_renewal(self, view: memoryview) -> bool:
         """Return whether the frame begins a re-authentication.

@@ -71,7 +71,7 @@ def test_each_record_is_stored_once_and_reported_as_stored(tmp_path, java_classe
 
 @pytest.mark.full
 def test_librdkafka_stores_no_record_twice_when_an_earlier_one_times_out(tmp_path):
-    """It resends the later batches under a new epoch, so they must not have been appended early."""
+    """It resends the later batches under a new epoch, so the leader must not have stored them."""
     settings = {"broker.session.timeout.ms": "60000"}  # the frozen follower stays in the ISR
     with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3}), settings=settings) as cluster:
         leader, _, follower = cluster

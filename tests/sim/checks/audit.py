@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from .model import Counts
 
 KINDS = ("ordinary", "retention", "compacted", "internal", "")  # "" is for no topic
-EVENTS = ("early:", "fault:", "limit:", "operator:", "removal:")  # are listed after the invariants
+EVENTS = ("fault:", "limit:", "operator:", "removal:")  # are listed after the invariants
 Expected = frozenset[tuple[str, str]]
 
 

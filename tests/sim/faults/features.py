@@ -14,15 +14,10 @@ FULL_DISK = "full disk"
 AGE = "age"  # see `age.py`
 OPERATOR = "operator"  # see `clients/operator/`
 MISTAKES = "mistakes"  # see `mistakes.py`
-JAVA_PRODUCER = "Java's producer"  # it gives that name, and writes to several partitions
-SILENT_LEADERS = "silent leaders"  # see `silent_leaders.py`
 RANDOM_TURNS = "random turns"  # every kind of simulation can have it
 SHARE = 0.5  # of the seeds, for each feature
-SHARES = {JAVA_PRODUCER: 0.8}  # the exceptions
 
 
 def features_of(seed: int, possible: tuple[str, ...]) -> tuple[str, ...]:
     """Return those of the `possible` features that the seed draws."""
-    return tuple(
-        each for each in possible if Random(f"{seed} {each}").random() < SHARES.get(each, SHARE)
-    )
+    return tuple(each for each in possible if Random(f"{seed} {each}").random() < SHARE)

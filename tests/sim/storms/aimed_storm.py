@@ -15,12 +15,12 @@ import trio
 from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.wire.messages.create_topics import CreatableReplicaAssignment, CreateTopicsResponse
-from tests.sim.checks import audit, early_appends
+from tests.sim.checks import audit
 from tests.sim.clients.common import Context
 from tests.sim.clients.producer import Producer
 from tests.sim.faults.aimed import CONTROLLER, MOMENTS, Moments, aimed_faults_of, strike
 from tests.sim.faults.drawn import STORM_S
-from tests.sim.faults.features import AUTHORIZER, JAVA_PRODUCER
+from tests.sim.faults.features import AUTHORIZER
 
 from .record_storm import OF_A_CLUSTER, PARTITIONS, TRANSFERS, RecordStorm, inject
 
@@ -47,7 +47,6 @@ class AimedStorm(RecordStorm):
     def possible_features(self) -> tuple[str, ...]:
         return (
             AUTHORIZER,
-            JAVA_PRODUCER,
             *OF_A_CLUSTER,
         )  # compaction needs keys, which plain records lack
 
@@ -57,7 +56,6 @@ class AimedStorm(RecordStorm):
             audit.OF_RECORDS
             | audit.OF_TRANSACTIONS
             | audit.OF_AUTHORIZER
-            | audit.expected(*early_appends.LINES)
             | self.comparisons_of_features
         )
         return wanted | audit.of_replicas("ordinary", "internal")

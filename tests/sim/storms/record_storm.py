@@ -16,7 +16,7 @@ import trio
 from kbroker.client.admin.topics import create_topic
 from kbroker.client.errors import ClientError
 from kbroker.common.releases.release import RELEASES
-from tests.sim.checks import audit, early_appends
+from tests.sim.checks import audit
 from tests.sim.checks.model import Violation
 from tests.sim.checks.quorum import Quorum
 from tests.sim.checks.replicas import Replicas
@@ -47,18 +47,9 @@ from tests.sim.faults.drawn import (
     started,
     syncs,
 )
-from tests.sim.faults.features import (
-    AGE,
-    AUTHORIZER,
-    COMPACTED_TRANSACTIONS,
-    JAVA_PRODUCER,
-    MISTAKES,
-    OPERATOR,
-    SILENT_LEADERS,
-)
+from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS, MISTAKES, OPERATOR
 from tests.sim.faults.mistakes import KINDS as MISTAKE_KINDS
 from tests.sim.faults.mistakes import Mistakes, kinds_with, mistakes_of
-from tests.sim.faults.silent_leaders import SILENT_LEADER, silence_leader, silent_leaders_of
 from tests.sim.simulator.cluster import DATA, MORE_DATA
 from tests.sim.simulator.voters import initial_voters
 from tests.sim.storm import Storm
@@ -130,8 +121,6 @@ class RecordStorm(Storm):
         """Yield the faults that the features add, which begin within `last_s`."""
         if AGE in self.features:
             yield from clock_jumps_of(self.seed, self.nodes, last_s)
-        if SILENT_LEADERS in self.features:
-            yield from silent_leaders_of(self.seed, last_s)
         if MISTAKES in self.features:
             brokers = [each for each in range(1, self.nodes + 1) if each not in self.voters]
             yield from mistakes_of(self.seed, last_s, brokers, len(self.voters))
@@ -161,8 +150,8 @@ class RecordStorm(Storm):
     @property
     def possible_features(self) -> tuple[str, ...]:
         if self.nodes == 1:
-            return COMPACTED_TRANSACTIONS, AGE, OPERATOR, JAVA_PRODUCER
-        return COMPACTED_TRANSACTIONS, AUTHORIZER, JAVA_PRODUCER, SILENT_LEADERS, *OF_A_CLUSTER
+            return COMPACTED_TRANSACTIONS, AGE, OPERATOR
+        return COMPACTED_TRANSACTIONS, AUTHORIZER, *OF_A_CLUSTER
 
     @property
     def comparisons(self) -> Expected:
@@ -185,8 +174,7 @@ class RecordStorm(Storm):
         )
         if self.nodes > 1:
             wanted |= audit.of_replicas(*kinds) | audit.expected("the metadata logs agree")
-            wanted |= audit.OF_AUTHORIZER | audit.expected(*early_appends.LINES)
-            wanted |= audit.expected(f"fault: {SILENT_LEADER}")
+            wanted |= audit.OF_AUTHORIZER
         return wanted
 
     def settings_of(self, node_id: int) -> dict[str, str]:
@@ -279,8 +267,7 @@ class RecordStorm(Storm):
             context.mistakes = Mistakes(context, replicas, self.voters, started)
             watchers.start_soon(context.mistakes.watch)
         await self.create(context, TOPIC, PARTITIONS, SMALL_SEGMENTS)
-        writes_all = self.has("more producers") or JAVA_PRODUCER in self.features
-        wheres = [(TOPIC, i) for i in range(PARTITIONS if writes_all else 1)]
+        wheres = [(TOPIC, i) for i in range(PARTITIONS if self.has("more producers") else 1)]
         others: list[Transactor | table.Table] = []
         if self.has("transactions"):
             is_compacted = COMPACTED_TRANSACTIONS in self.features
@@ -317,8 +304,6 @@ async def inject(context: Context, fault: Fault) -> None:
     """Inject a fault or make a mistake at its time, and end it."""
     if fault.kind in MISTAKE_KINDS:
         await context.mistakes.make(fault)
-    elif fault.kind == SILENT_LEADER:
-        await silence_leader(context, TOPIC, fault)
     else:
         await befall(context.cluster, fault)
 
@@ -361,10 +346,8 @@ def _start_clients(
 ) -> None:
     """Start the clients that report their observations to the model."""
     rng = context.cluster.world.rng
-    for i, where in enumerate([*wheres, wheres[0]] if storm.has("more producers") else wheres[:1]):
-        others = wheres[1:] if i == 0 and JAVA_PRODUCER in storm.features else ()
-        producer = Producer(context, where, f"p{i}", rng(f"p{i}"), pause_s, others=others)
-        clients.start_soon(producer.run)
+    for i, where in enumerate([*wheres, wheres[0]] if storm.has("more producers") else wheres):
+        clients.start_soon(Producer(context, where, f"p{i}", rng(f"p{i}"), pause_s).run)
     for i, where in enumerate(wheres):
         clients.start_soon(read, context, where, rng(f"reader of {where}"))
         if storm.has("acks=1"):

@@ -12,7 +12,6 @@ from kbroker.wire.messages.produce import (
     ProduceRequest,
     ProduceResponse,
 )
-from tests.sim.clients.producer import introduce_as_java
 from tests.sim.clients.transactions import TRANSACTION_KEY
 from tests.sim.simulator.broker import Caller
 from tests.sim.simulator.cluster import BEGAN_MS, PORT
@@ -22,12 +21,8 @@ from .replicated import TOPIC
 VERSION = 12
 
 
-async def connect(cluster, node_id, *, is_java=True):
-    """Connect to a node. Only a client that gives Java's name has requests appended early."""
-    caller = Caller(await cluster.here.open_stream(cluster.node(node_id).name, PORT))
-    if is_java:
-        await introduce_as_java(caller)
-    return caller
+async def connect(cluster, node_id):
+    return Caller(await cluster.here.open_stream(cluster.node(node_id).name, PORT))
 
 
 async def numbered_requests(cluster, values, transactional_id=None):

@@ -73,8 +73,7 @@ async def send_until_the_first_flush(cluster, values):
     cluster.node(1).disk.sync_s = (0.5, 0.5)
     caller = await send(await connect(cluster, 1), requests)
     await trio.sleep(0.1)
-    # Early appends stop before the last request, which is the gap.
-    assert values_of(cluster.node(1)) == VALUES[: max(1, len(values) - 1)]
+    assert values_of(cluster.node(1)) == VALUES[:1]
     await caller.stream.aclose()
     cluster.node(1).disk.sync_s = SYNC_S
     return requests

@@ -1,4 +1,4 @@
-"""A producer has batches in flight to a silent leader, and sends later ones to the next leader."""
+"""A producer has five batches in flight to a silent leader, and sends a sixth to the next one."""
 
 import pytest
 import trio
@@ -20,17 +20,8 @@ def settings(node_id):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("is_java", "in_flight", "stored"),
-    [(False, 5, 1), (True, 5, 4), (True, 4, 3), (True, 2, 1)],
-    ids=["five in turn", "five early", "four early", "two early"],
-)
-@pytest.mark.parametrize(
-    "can_commit", [False, True], ids=["the rest waits", "the rest has responses"]
-)
-def test_all_six_batches_are_stored_once_and_their_retries_get_their_offsets(
-    can_commit, is_java, in_flight, stored
-):
+@pytest.mark.parametrize("can_commit", [False, True], ids=["sixth waits", "sixth has a response"])
+def test_all_six_batches_are_stored_once_and_their_retries_get_their_offsets(can_commit):
     """If the first retry is refused, Java's producer stores all six again, or stalls."""
 
     async def story(cluster):
@@ -38,29 +29,27 @@ def test_all_six_batches_are_stored_once_and_their_retries_get_their_offsets(
         await cluster.ready()
         await create_on(cluster, [1, 2, 3])
         first, *six = await numbered_requests(cluster, VALUES)
-        to_old = await send(await connect(cluster, 1, is_java=is_java), [first])
+        to_old = await send(await connect(cluster, 1), [first])
         assert await results(to_old, 1) == [(0, 0)]
 
         follower.pause()  # so that the new leader has records that are not committed
-        await send(to_old, six[:in_flight])
+        await send(to_old, six[:5])
         await trio.sleep(0.1)
         old_leader.pause()
         follower.resume()
         await led(cluster, 2, by=2)
         await trio.sleep(0.1)
-        replicated = values_of(new_leader)
 
         if not can_commit:
             follower.pause()
-        await send(await connect(cluster, 2, is_java=is_java), six[in_flight:])
+        await send(await connect(cluster, 2), six[5:])
         await trio.sleep(0.1)
-        to_new = await send(await connect(cluster, 2, is_java=is_java), six)
+        to_new = await send(await connect(cluster, 2), six)
         await trio.sleep(0.1)
         follower.resume()
 
         assert await results(to_new, 6) == [(0, offset) for offset in range(1, 7)]
         assert values_of(new_leader) == VALUES
-        assert replicated == VALUES[: 1 + stored]
         old_leader.resume()
 
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=60)
