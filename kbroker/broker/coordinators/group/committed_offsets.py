@@ -328,6 +328,10 @@ class CommittedOffsets:
         before = self._groups.get(place[0], {}).get(place[1], {}).get(place[2])
         self._replaced.keep(place, before, record_offset, committed_end)
 
+    def reveal(self, record: OffsetRemoved, record_offset: int) -> None:
+        """Let readers see a removal before its commit. Call it after `keep_replaced`."""
+        self._replaced.reveal((record.group_id, record.topic, record.partition), record_offset)
+
     def replay_stored(self, record: OffsetStored, record_offset: int, producer_id: int) -> None:
         groups = self._groups
         if producer_id != NO_PRODUCER:

@@ -20,7 +20,7 @@ from .classic.group import ClassicGroup, GroupState
 from .classic.result import GroupCreated
 from .committed_offsets import NO_PRODUCER
 from .partition_maps import each_partition_once
-from .records import GroupRemoved, ModernRecord
+from .records import GroupRemoved, ModernRecord, OffsetRemoved
 from .shard import GroupShard
 
 if TYPE_CHECKING:
@@ -180,6 +180,16 @@ class OldGroupShard(GroupShard):
             for member in described.members:
                 member.member_assignment = b""
         return described
+
+    def _note_uncommitted(
+        self, record: Record, offset: int, committed_end: int, producer_id: int
+    ) -> None:
+        """Show a deletion at once, since its response does not wait for the commit either."""
+        super()._note_uncommitted(record, offset, committed_end, producer_id)
+        if isinstance(record, OffsetRemoved):
+            self.offsets.reveal(record, offset)
+        elif isinstance(record, GroupRemoved):
+            self._classic.replaced.reveal(record.group_id, offset)
 
     def replay(self, record: Record, record_offset: int, producer_id: int = NO_PRODUCER) -> None:
         """Apply a record. Of a group of another protocol, only the offsets remain."""

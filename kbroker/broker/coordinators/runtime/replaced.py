@@ -24,13 +24,20 @@ class Replaced(Generic[KeyT, ValueT]):
     def __init__(self) -> None:
         # (record offset, key, old value), in ascending offset order.
         self._values: deque[tuple[int, KeyT, ValueT | None]] = deque()
+        self._revealed: dict[KeyT, int] = {}  # the offsets of `reveal`, while they are uncommitted
 
     def keep(self, key: KeyT, value: ValueT | None, offset: int, committed_end: int) -> None:
         """Save the value replaced at `offset`, and drop entries below `committed_end`."""
         values = self._values
         while values and values[0][0] < committed_end:
-            values.popleft()
+            committed_at, committed_key, _ = values.popleft()
+            if self._revealed and self._revealed.get(committed_key) == committed_at:
+                del self._revealed[committed_key]
         values.append((offset, key, value))
+
+    def reveal(self, key: KeyT, offset: int) -> None:
+        """Let readers see the record at `offset` before its commit. Call it after `keep`."""
+        self._revealed[key] = offset
 
     def since(self, committed_end: int) -> Iterator[tuple[KeyT, ValueT | None]]:
         """Yield (key, old value) for the records from `committed_end` on, newest first.
@@ -40,7 +47,8 @@ class Replaced(Generic[KeyT, ValueT]):
         for offset, key, value in reversed(self._values):
             if offset < committed_end:
                 return
-            yield key, value
+            if not self._revealed or offset > self._revealed.get(key, -1):
+                yield key, value
 
     def value_at(self, committed_end: int, key: KeyT, latest: ValueT | None) -> ValueT | None:
         """Return a key's value as of `committed_end`, given its `latest` value."""

@@ -5,12 +5,14 @@ import pytest
 from kbroker.broker.coordinators.group.choice import coordinator_class
 from kbroker.broker.coordinators.group.classic.join_rules import Client
 from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
+from kbroker.compat.kit import request_for
 from kbroker.wire.errors import ErrorCode, RequestError
 from tests.kbroker.broker.coordinators.shards import (
     GROUP,
     CoordinatorRig,
     commit_request,
     config,
+    fetch_request,
     join_request,
     sync_request,
 )
@@ -117,3 +119,31 @@ async def test_a_write_that_is_not_committed_in_time_gets_the_old_error(
     request = commit_request({0: 5}, member_id=joined.member_id, generation_id=1)
     committed = await rig.coordinator.commit_offsets(request, 9)
     assert committed.topics[0].partitions[0].error_code == of_commit
+
+
+@pytest.mark.parametrize("deleted", ["group", "offset"])
+@pytest.mark.parametrize("has_pending_commit", [False, True])
+async def test_a_deleted_offset_is_gone_before_the_deletion_is_committed(
+    rig, deleted, has_pending_commit
+):
+    coordinator = rig.coordinator
+
+    def offset():
+        response = coordinator.fetch_offsets(fetch_request(0), 8, require_stable=False)
+        return response.topics[0].partitions[0].committed_offset
+
+    coordinator.commit_offsets(commit_request({0: 5}), 9)
+    rig.partition_of().auto_commit = False
+    if has_pending_commit:
+        coordinator.commit_offsets(commit_request({0: 6}), 9).close()
+    assert offset() == 5
+    if deleted == "group":
+        (response,) = await coordinator.delete_groups([GROUP])
+    else:
+        response = coordinator.delete_offsets(request_for.delete_offsets(GROUP, {"t": [0]}))
+    assert (response.error_code, offset()) == (ErrorCode.NONE, -1)
+    assert not (await coordinator.list_groups([], [])).groups
+    coordinator.commit_offsets(commit_request({0: 7}), 9).close()
+    assert offset() == -1
+    rig.partition_of().commit()
+    assert offset() == 7
