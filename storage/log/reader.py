@@ -30,6 +30,11 @@ class FetchSlice:
         self.segment_base_offset = segment_base_offset
         self.position = position
 
+    def is_at_end(self, segments: Segments) -> bool:
+        """Return True if the read has passed the last batch of the log."""
+        active = segments.active
+        return (self.segment_base_offset, self.position) == (active.base_offset, active.size)
+
 
 def read_slice(
     segments: Segments,

@@ -213,7 +213,7 @@ class FetchReader:
             diverging = _diverging_epoch(log, want)
         # A fetch that has waited is not fresh evidence: the follower may have lost its log since.
         if self.replica_id >= 0 and diverging is None and not want.is_noted and not self.has_waited:
-            self._update_follower_state(partition, want)  # this may commit Produces
+            self._update_follower_state(partition, want, want.fetch_offset)  # may commit Produces
             want.is_noted = True
         # Keyword arguments would triple the cost of building the response.
         answer = PartitionData(
@@ -266,6 +266,9 @@ class FetchReader:
                         log.segments, want.fetch_offset, found, end_offset
                     )
                 ]
+        elif self.replica_id >= 0 and not self.has_waited and found.is_at_end(log.segments):
+            # The log ends with a gap. As in Kafka, a follower within it has caught up.
+            self._update_follower_state(partition, want, end_offset)
         return answer
 
     def _gets_leader_endpoints(self) -> bool:
@@ -276,7 +279,9 @@ class FetchReader:
         """Return True if the session can skip this partition until it changes."""
         return want.has_read_all and (self.replica_id < 0 or want.is_noted)
 
-    def _update_follower_state(self, partition: Partition, want: FetchPartition) -> None:
+    def _update_follower_state(
+        self, partition: Partition, want: FetchPartition, end_offset: int
+    ) -> None:
         """Tell the partition how far the follower is, which may advance the high watermark.
 
         Raises OffsetOutOfRange if it is outside the log, and RequestError if the partition refuses
@@ -289,7 +294,7 @@ class FetchReader:
             partition,
             self.replica_id,
             self.replica_epoch,
-            end_offset=want.fetch_offset,
+            end_offset=end_offset,
             start_offset=want.log_start_offset,
         )
         assert partition.followers is not None

@@ -136,6 +136,9 @@ class Elections:
                 f"{replica} leads {history.name} in epoch {epoch} up to "
                 f"{partition.log_end_offset}, and {history.end_offset} were committed"
             )
+        stored_to = max(replica.files.batches_end_offset, partition.log_start_offset)
+        if gap := range(stored_to, partition.log_end_offset):
+            history.end_gaps.add(gap)
         history.count("a leader has all committed records", bool(history.needed))
         lacking = history.lacking(replica)
         if unexplained := lacking - replica.destroyed.keys() - history.gaps:
@@ -155,6 +158,10 @@ class Elections:
         if self._replaces_emptied(epoch):
             kept_end_offset = min([end_offset, *self._diverging_offsets(replica)])
         is_short = kept_end_offset < history.end_offset
+        if is_short and history.past_gap(kept_end_offset) >= history.end_offset:
+            history.allow(Limit.END_GAP, epoch)
+            history.rewind(epoch, kept_end_offset)
+            return
         causes = {replica.destroyed.get(each) for each in history.lacking(replica) - history.gaps}
         if not (is_short or Cause.POWER_LOSS in causes):
             return
@@ -221,7 +228,8 @@ class Elections:
         self, replica: Replica, partition: Partition, leader: Replica, *, is_in_isr: bool
     ) -> None:
         history = self._history
-        if partition.log_end_offset < history.end_offset and not replica.has_lost_end:
+        is_short = history.past_gap(partition.log_end_offset) < history.end_offset
+        if is_short and not replica.has_lost_end:
             raise Violation(
                 f"{replica} has {history.name} up to {partition.log_end_offset} and may lead, but "
                 f"{history.end_offset} were committed"

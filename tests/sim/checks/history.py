@@ -45,6 +45,7 @@ class History:
         self.state: State | None = None
         self.needed: set[Record] = set()  # committed, and neither deleted nor superseded
         self.gaps: set[Record] = set()  # that a leader has lacked
+        self.end_gaps: set[range] = set()  # the offsets behind a leader's last batch
         self.ever_committed: set[Record] = set()
         self.ever_destroyed: set[Record] = set()
         self.ever_flipped: set[Record] = set()  # batches in which a fault has flipped a bit
@@ -84,6 +85,13 @@ class History:
     def lacking(self, replica: Replica) -> set[Record]:
         """Return the committed records that the replica should have in the end, and has not."""
         return self.needed - replica.files.records - replica.below_start
+
+    def past_gap(self, offset: int) -> int:
+        """Return the offset that a replica which ends at `offset` counts as having reached.
+
+        As in Apache Kafka, a follower in a gap at the end of its leader's log has caught up.
+        """
+        return max((gap.stop for gap in self.end_gaps if offset in gap), default=offset)
 
     def owed_by(self, host: str) -> set[Record]:
         """Return the committed records that a node must not skip when it serves a reader.
@@ -139,7 +147,7 @@ class History:
             self._compare(replica, partition.high_watermark)
             self._check_epochs(replica, partition)
             check_warned(self, replica)
-            if partition.log_end_offset >= self.end_offset:
+            if self.past_gap(partition.log_end_offset) >= self.end_offset:
                 replica.has_lost_end = False
                 replica.is_emptied &= not (
                     self.state and self.state.leader >= 0 and replica.node.id in self.state.isr
@@ -201,6 +209,7 @@ class History:
         """Forget the committed records that the leader of `epoch` has lost with its end."""
         self.has_lost = True
         self.rewinds.append((epoch, end_offset))
+        self.end_gaps.clear()
         self.end_offset, self.start_offset = end_offset, min(self.start_offset, end_offset)
         self.needed = {each for each in self.needed if each.offset < end_offset}
         self._committed = {k: v for k, v in self._committed.items() if k < end_offset}
@@ -232,6 +241,7 @@ class History:
             self.ever_committed.add(record)
             self._committed_s[record] = leader.node.clock.now_s
             self.needed.add(record)
+            self.end_gaps -= {gap for gap in self.end_gaps if record.offset in gap}
             self._has_transactions |= record.transaction_of is not None
             if self.is_compacted:
                 self._release_superseded(record)

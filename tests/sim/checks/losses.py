@@ -29,6 +29,7 @@ class Limit(Enum):
     LAST_ELIGIBLE = "no intact replica is eligible, and the leader has lost its end"
     LEADER_GAP = "an eligible replica leads with a gap"
     COPIED_GAP = "a follower lacks what a leader lacked"
+    END_GAP = "a follower in a gap at its leader's end is elected"
     KEPT_GAP = "a replica keeps the gap that damage has left"
     ROLL = "a replica keeps the gap of a power loss during a roll"
     FLIPPED_BIT = "no start reads the flipped bit"

@@ -352,11 +352,15 @@ class Replicas(Observer):
         ends: dict[Key, int] = {}
         for node in self._cluster.nodes:
             for partition in node.partitions:
-                end = partition.log_end_offset
+                end = self._past_gap(partition, partition.log_end_offset)
                 other = ends.setdefault((partition.topic_id, partition.index), end)
                 if end != other:
                     return f"{partition} ends at {end} on {node.name}, and elsewhere at {other}"
         return ""
+
+    def _past_gap(self, partition: Partition, offset: int) -> int:
+        history = self.histories.get((partition.topic_id, partition.index))
+        return offset if history is None else history.past_gap(offset)
 
     @property
     def differing_transactions(self) -> str:
@@ -370,10 +374,10 @@ class Replicas(Observer):
                 continue  # a marker may be lost
             start = max(each.log_start_offset for _, each in replicas)
             (first_node, first), *others = replicas
-            expected = _transactions(first, start)
+            expected = self._transactions(first, start)
             for node, partition in others:
                 self._model.count("replicas have the same transactions", partition.topic)
-                for what, value in _transactions(partition, start).items():
+                for what, value in self._transactions(partition, start).items():
                     if value != expected[what]:
                         return (
                             f"{node.name} has the {what} {value} in {partition}, and "
@@ -381,20 +385,21 @@ class Replicas(Observer):
                         )
         return ""
 
+    def _transactions(self, partition: Partition, start: int) -> dict[str, object]:
+        """Return a replica's view of its transactions. `start` is the highest log start."""
+        return {
+            "open transactions": {
+                producer_id: entry.current_transaction_first_offset
+                for producer_id, entry in partition.log.producers.producers.items()
+                if entry.current_transaction_first_offset is not None
+            },
+            "last stable offset": self._past_gap(
+                partition, max(partition.last_stable_offset, start)
+            ),
+        }
+
 
 def _changes_segment(operation: str, name: str) -> bool:
     if operation == "rename":
         return SEGMENT in name  # it may replace one
     return operation in ("append", "create", *REMOVALS) and name.endswith((SEGMENT, SWAPPED))
-
-
-def _transactions(partition: Partition, start: int) -> dict[str, object]:
-    """Return a replica's view of its transactions. `start` is the replicas' highest log start."""
-    return {
-        "open transactions": {
-            producer_id: entry.current_transaction_first_offset
-            for producer_id, entry in partition.log.producers.producers.items()
-            if entry.current_transaction_first_offset is not None
-        },
-        "last stable offset": max(partition.last_stable_offset, start),
-    }

@@ -84,6 +84,7 @@ class _Segment(NamedTuple):
     records: list[Record]
     end_offset: int
     invalid_from: int | None
+    size: int  # without the zeros of a preallocated end
 
 
 class Files:
@@ -95,6 +96,7 @@ class Files:
         self.records: set[Record] = set()
         self.sizes: dict[int, int] = {}  # by base offset
         self.end_offset = 0
+        self.batches_end_offset = 0  # lower than `end_offset` if an empty segment follows a gap
         self.invalid_from: int | None = None  # the offset of the first torn or corrupt batch
         self._node = node
         self._parser = records
@@ -127,8 +129,9 @@ class Files:
         }
         segments = self._segments.values()
         self.records = set().union(*(each.records for each in segments))
-        self.sizes = {_base(name): len(each.content) for name, each in self._segments.items()}
+        self.sizes = {_base(name): each.size for name, each in self._segments.items()}
         self.end_offset = max((each.end_offset for each in segments), default=0)
+        self.batches_end_offset = max((x.end_offset for x in segments if x.size), default=0)
         invalid = [each.invalid_from for each in segments if each.invalid_from is not None]
         self.invalid_from = min(invalid, default=None)
         return before - self.records
@@ -159,7 +162,7 @@ class Files:
             return known
         content = bytes(seen)
         if known is None or known.invalid_from is not None or not content.startswith(known.content):
-            known = _Segment(b"", [], _base(name), None)
+            known = _Segment(b"", [], _base(name), None, 0)
         position, records = len(known.content), list(known.records)
         end_offset, invalid_from = known.end_offset, None
         while position < len(content):
@@ -175,7 +178,8 @@ class Files:
                 break
             records += found
             position, end_offset = position + size, base + last + 1
-        return _Segment(content, records, end_offset, invalid_from)
+        size = len(content) if any(content[position:]) else position
+        return _Segment(content, records, end_offset, invalid_from, size)
 
 
 def _base(name: str) -> int:

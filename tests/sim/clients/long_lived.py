@@ -168,23 +168,6 @@ class Client:
         request = request_for.delete_records(self._where[0], offset, timeout_ms=0)
         await leader.call(request, DeleteRecordsResponse)
 
-    async def write_behind_gap(self) -> None:
-        """Write with acks=1 if the leader's log ends with a gap, as docs/durability.md advises.
-
-        As in Apache Kafka, a follower in that gap gets nothing, so acks=all may never succeed.
-        """
-        history = self._replicas.history_of(self._where)
-        logs = [
-            partition.log
-            for replica in history.replicas.values()
-            for partition in replica.node.partitions
-            if str(partition) == history.name and partition.is_leader and not partition.offline
-        ]
-        if any(map(_ends_with_gap, logs)):
-            request = request_for.produce(self._where[0], build_batch(self._new_records()), acks=1)
-            async with self._context.leader(self._where) as leader:
-                await leader.call(request, ProduceResponse, PRODUCE)
-
     async def read_whole(self) -> None:
         """Read all committed records, apart from the leader's gaps. Call it after the faults."""
         offset = 0
@@ -249,8 +232,3 @@ class Client:
 
 def _batches_of(result: PartitionData) -> Iterator[tuple[BatchHeader, memoryview]]:
     return any_format.batches(result.records or memoryview(b""), check_crc=False, partial_tail=True)
-
-
-def _ends_with_gap(log) -> bool:
-    last_offset = log.log_end_offset - 1
-    return last_offset >= log.log_start_offset and not any(log.batches(last_offset))

@@ -205,8 +205,6 @@ class LongStorm(AimedStorm):
                         faults.start_soon(mistakes.make if is_mistake else life.undergo, fault)
                 with trio.move_on_after(CALM_S) as calm:
                     await life.recover()
-                    for client in clients:
-                        await client.write_behind_gap()
                     await _throttle(context, 1 << 30)
                     context.finish.set()
                     await until_none(lambda: replicas.missing)

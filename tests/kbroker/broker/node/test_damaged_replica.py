@@ -3,6 +3,7 @@
 import pytest
 import trio
 
+from kbroker.compat.kit.waiting import until_async
 from kbroker.controller.image.parts import DAMAGED_DIRECTORY, LOST_DIRECTORY
 
 from .damaged import (
@@ -132,3 +133,31 @@ def test_a_replica_whose_log_cannot_be_opened_stays_eligible_over_a_clean_restar
         assert sorted(state(cluster).elr) == [A, B]
 
     run(story)
+
+
+@pytest.mark.parametrize("is_elected", [False, True])
+def test_a_follower_in_a_gap_at_the_end_of_the_leaders_log_joins_the_isr(is_elected):
+    """Apache Kafka 4.4.0 takes such a follower for caught up, since it has nothing to fetch."""
+
+    async def story(cluster):
+        await filled(cluster, {"min.insync.replicas": "1"})
+        await stop(cluster, B)
+        for index in range(6):
+            await write(cluster, b"%02d" % index)
+        cluster.node(A).kill()
+        for base_offset in (COUNT, COUNT + 5):  # as a power loss during a roll leaves them
+            cluster.node(A).disk.put(f"{FOLDER}/{base_offset:020}.log", b"")
+        await start(cluster, A, B)
+        await until_async(lambda: len(state(cluster).isr) == 2, timeout_s=30)
+        await trio.sleep(4)
+        assert len(state(cluster).isr) == 2
+        assert [replica(cluster, each).log_end_offset for each in (A, B)] == [COUNT + 5, COUNT]
+        if is_elected:
+            await stop(cluster, A)
+            await start(cluster, A)
+            await in_sync(cluster, B, 2)
+        await write(cluster, b"next", leader=B if is_elected else A)
+        expected = [*range(COUNT), COUNT if is_elected else COUNT + 5]
+        assert [list(records_of(cluster.node(each))) for each in (A, B)] == [expected] * 2
+
+    run(story, **{"replica.lag.time.max.ms": "1000"})
