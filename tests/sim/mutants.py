@@ -120,6 +120,12 @@ MUTANTS = [
         storm="long",
     ),
     Mutant(
+        "a leader rolls while the flush of flush.messages is still running",
+        "kbroker/broker/partitions/partition.py",
+        "needs_flush = flushing is not None and",
+        "needs_flush = False and",
+    ),
+    Mutant(
         "recovery rebuilds the leader epochs from the surviving batches",
         "storage/log/epoch_rebuild.py",
         "if each[1] >= from_offset)",

@@ -36,9 +36,10 @@ from kbroker.common.releases.release import DEFAULT, NAMES
 
 from .checks.audit import table, uncompared
 from .checks.broker_rights import allow_cluster_action, checking_denials, with_authorizer
+from .checks.decisions import observed_decisions
 from .checks.model import Model, Violation
 from .faults.age import aged_settings, high_producer_epochs
-from .faults.features import AGE, AUTHORIZER, RANDOM_TURNS, features_of
+from .faults.features import AGE, AUTHORIZER, OPERATOR, RANDOM_TURNS, features_of
 from .simulator.cluster import simulate
 from .simulator.trace import Trace
 
@@ -150,7 +151,8 @@ def run(storm: Storm, trace: Trace | None = None, counts: Counts | None = None) 
         if AUTHORIZER in storm.features:
             await cluster.ready()
             await allow_cluster_action(cluster)
-        with checking_denials(cluster, model):
+        decisions = observed_decisions(model) if OPERATOR in storm.features else nullcontext()
+        with checking_denials(cluster, model), decisions:
             await storm.happen(cluster, model)
         for node in cluster.nodes:
             _check_ends(node, model)

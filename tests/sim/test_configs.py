@@ -1,10 +1,17 @@
-"""Which configs the simulation accepts as the reason for a removal."""
+"""Which configs the simulation accepts as the reason for a removal, and which changes."""
 
 from __future__ import annotations
+
+from contextlib import nullcontext
+
+import pytest
 
 from kbroker.storage.log_config import LogConfig
 
 from .checks.configs import GRACE_S, Configs
+from .checks.model import Model, Violation
+from .clients.common import TryAgain
+from .clients.operator.facts import Fact
 
 REPLACED_AT = 10
 
@@ -27,12 +34,13 @@ def test_a_topic_is_judged_by_its_request_and_the_defaults_whatever_the_node_bel
     assert configs.first("unrequested", believed=LogConfig(retention_ms=1)).retention_ms == 7
 
 
-def test_a_replaced_config_counts_only_on_nodes_that_may_lag_and_one_in_doubt_on_all():
+def test_a_replaced_config_counts_only_on_nodes_that_may_lag_and_a_later_one_on_all():
     configs = Configs({})
-    configs.acknowledge("t", configs.request("t", {"retention.ms": "1"}), 0)
-    configs.request("t", {"retention.ms": "2"})  # which gets no response
-    configs.refuse("t", configs.request("t", {"retention.ms": "4"}))
-    configs.acknowledge("t", configs.request("t", {"retention.ms": "3"}), REPLACED_AT)
+    configs.request("t", {"retention.ms": "1"})
+    earlier = configs.versions_of("t")
+    configs.request("t", {"retention.ms": "2"})
+    configs.request("t", {"retention.ms": "3"})  # a late request without a response
+    configs.replace(earlier, REPLACED_AT)
     nodes = [Node(REPLACED_AT), Node(REPLACED_AT - 1), Node(REPLACED_AT, is_paused=True)]
 
     def after(now_s):
@@ -41,3 +49,31 @@ def test_a_replaced_config_counts_only_on_nodes_that_may_lag_and_one_in_doubt_on
 
     assert after(0) == [[1, 2, 3]] * 3
     assert after(GRACE_S + 1) == [[2, 3], [1, 2, 3], [1, 2, 3]]
+
+
+@pytest.mark.parametrize(
+    ("decided", "is_possible"), [("never", False), ("before", False), ("after", True)]
+)
+async def test_a_change_without_a_response_can_undo_only_one_that_was_decided_before_it(
+    decided, is_possible
+):
+    model = Model(str)
+    fact = Fact(model, "the value", 0)
+    (decide,) = model.on_decision
+
+    async def lose_response():
+        if decided == "before":
+            decide("set 1")
+        raise TryAgain
+
+    async def respond():
+        decide("set 2")
+
+    with pytest.raises(TryAgain):
+        await fact.change(1, "set 1", lose_response())
+    await fact.change(2, "set 2", respond())
+    if decided == "after":
+        decide("set 1")
+    fact.check(2)
+    with nullcontext() if is_possible else pytest.raises(Violation, match="2 was acknowledged"):
+        fact.check(1)

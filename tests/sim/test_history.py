@@ -71,6 +71,20 @@ def test_a_gap_needs_a_warning_unless_damage_took_all_segments_behind_it(end_off
         check_warned(history, third)
 
 
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_a_superseded_record_is_needed_until_its_topic_switches_to_compaction(policy):
+    history = lose_record(2, [TWO, COMMIT], failed=2)
+    history.is_compacted, leader = True, history.replicas[1]
+    older, newer = leader.files.records = {Record(each, 0, b"k", b"v", 0) for each in (0, 1)}
+    history.commit(leader, end_offset=2)
+    assert history.needed == {older, newer}
+
+    history.model.configs.request("t", {"cleanup.policy": policy})
+    leader.is_changed = True  # its disk has neither
+    with pytest.raises(Violation, match=f"removed {2 if policy == 'delete' else 1} records"):
+        history.check()
+
+
 def lose_record(min_isr: int, steps: list[dict[str, list[int]] | None], failed: int) -> History:
     """Take the steps, crash `failed` replicas, and elect node 1 with an empty log."""
     nodes = SimCluster(World(1), 3, lambda _: {}).nodes

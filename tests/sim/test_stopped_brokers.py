@@ -8,9 +8,10 @@ import pytest
 import trio
 
 from kbroker.broker.node.broker import Broker
+from kbroker.broker.node.errors import StartupError
 from kbroker.storage.errors import DiskError, DiskFull
 
-from .simulator.cluster import DATA, NOTICE_S, simulate
+from .simulator.cluster import DATA, NOTICE_S, START_NOTICE_S, simulate
 
 if TYPE_CHECKING:
     from .simulator.cluster import SimCluster
@@ -49,3 +50,35 @@ def test_a_stop_after_a_refused_write_is_excused_only_for_that_error_while_it_la
         assert node.is_excused(error) == is_excused
 
     simulate(story, limit_s=60)
+
+
+@pytest.mark.parametrize(
+    ("directory", "after_s", "is_excused"),
+    [
+        ("__cluster_metadata-0", 0, True),
+        ("__cluster_metadata-0", START_NOTICE_S + 1, False),
+        ("t-0", 0, False),
+    ],
+    ids=["the metadata find no space", "there has been space since", "a partition finds none"],
+)
+def test_a_full_disk_excuses_a_refused_start_only_while_it_lasts_and_not_for_a_partition(
+    directory: str, after_s: float, is_excused: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def story(cluster: SimCluster) -> None:
+        node = cluster.node(1)
+
+        async def refuse(*_: object) -> None:
+            node.disk.capacity = 0
+            with pytest.raises(DiskFull) as refused:
+                node.disk.check_room(f"{DATA}/{directory}/file", 1)
+            node.disk.capacity = None
+            await trio.sleep(after_s)
+            raise StartupError(str(refused.value))
+
+        monkeypatch.setattr(Broker, "__aenter__", refuse)
+        node.start()
+        await node.ended()
+        (error,) = node.errors
+        assert node.is_excused(error) == is_excused
+
+    simulate(story, started=(), limit_s=60)

@@ -38,7 +38,7 @@ from .faults.features import (
     OPERATOR,
     RANDOM_TURNS,
 )
-from .faults.mistakes import KINDS as MISTAKE_KINDS
+from .faults.mistakes import OF_NODES
 from .storm import AUDITED_SEEDS, SEEDS, failure, shrunk
 from .storms.aimed_storm import AimedStorm
 from .storms.consumer_storm import ConsumerStorm
@@ -312,7 +312,7 @@ def test_transactions_on_a_compacted_topic_under_an_authorizer_violate_no_invari
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mistake", MISTAKE_KINDS)
+@pytest.mark.parametrize("mistake", OF_NODES)
 def test_a_mistake_in_an_old_cluster_with_an_operator_violates_no_invariant(mistake):
     faults, features = (Fault(4.0, mistake, 2.0, 1),), (AGE, OPERATOR, MISTAKES)
     storm, counts = RecordStorm(1, faults, 3, ("transactions",), features=features), Counter()
@@ -327,7 +327,7 @@ def test_groups_in_an_old_cluster_with_an_operator_and_mistakes_violate_no_invar
 
 
 async def pretend_to_reset(groups):
-    await groups._offset.change(1, do_nothing())
+    await groups._offset.change(1, None, do_nothing())
 
 
 async def do_nothing(*_):

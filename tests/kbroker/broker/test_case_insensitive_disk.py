@@ -22,23 +22,9 @@ from tests.storage.log_dirs import ID, OTHER_ID, start
 from tests.storage.logs import NOW_MS, SMALL, fill
 
 
-class CaseInsensitiveDisk:
-    """Keeps the case in which a name was created, and finds the name in any case."""
-
-    def __init__(self, disk):
-        self._disk = disk
-
-    def __getattr__(self, name):
-        method = getattr(self._disk, name)
-        return lambda *arguments, **options: method(*map(self._stored, arguments), **options)
-
-    def _stored(self, path):
-        if not isinstance(path, str) or not path or self._disk.exists(path):
-            return path
-        parent, _, name = path.rpartition("/")
-        parent = self._stored(parent)
-        names = self._disk.list_dir(parent) if parent and self._disk.is_dir(parent) else []
-        return f"{parent}/{next((each for each in names if each.lower() == name.lower()), name)}"
+def ignoring_case(disk):
+    disk.ignores_case = True
+    return disk
 
 
 async def create(client, *names):
@@ -51,7 +37,7 @@ async def test_a_topic_that_differs_only_in_case_is_refused_and_the_first_is_unh
     autojump_clock,
 ):
     machine = Machine()
-    machine.disk = CaseInsensitiveDisk(machine.disk)
+    machine.disk = ignoring_case(machine.disk)
     async with machine.broker(TopicSpec("orders", 1, {})) as client:
         await client.produce("orders", one(b"first"))
         made, *refused = await create(
@@ -89,7 +75,7 @@ async def test_topics_that_a_copy_has_merged_are_refused_and_the_others_are_serv
     for name in disk.list_dir("/data/orders-0"):
         disk.write_file_atomic(f"/data/Orders-0/{name}", disk.read_file(f"/data/orders-0/{name}"))
     disk.remove_tree("/data/orders-0")
-    machine.disk = CaseInsensitiveDisk(disk)
+    machine.disk = ignoring_case(disk)
     for _ in ("with both in the checkpoints", "after those were rewritten"):
         caplog.clear()
         async with machine.broker() as client:
@@ -107,7 +93,7 @@ def test_a_topic_that_replaces_a_deleted_one_survives_a_kill_whichever_checkpoin
     first, *later = names.split()
     # For each topic: the checkpoints after its predecessor's deletion, and after its own records.
     for schedule in product(("", "offsets", "watermarks"), repeat=2 * len(later)):
-        disk, steps = CaseInsensitiveDisk(SimDisk(Random(1))), iter(schedule)
+        disk, steps = ignoring_case(SimDisk(Random(1))), iter(schedule)
         log_dir, topic, topic_id = start(disk), first, ID
         log = log_dir.open_log(topic, 0, SMALL, now_ms=NOW_MS, topic_id=topic_id)
         fill(log, 4)
@@ -146,7 +132,7 @@ async def test_the_directory_of_a_deleted_topic_gives_way_to_a_topic_in_another_
         pass
     disk.remove_tree("/data/Orders-0")
     fill(open_log(disk, f"/data/{left}", SMALL, now_ms=NOW_MS, rng=Random(1), topic_id=ID), 3)
-    machine.disk = CaseInsensitiveDisk(disk)
+    machine.disk = ignoring_case(disk)
     async with machine.broker() as client:
         await client.produce("Orders", one(b"new"))
         assert await values(client, "Orders") == [b"new"]
@@ -164,7 +150,7 @@ async def test_the_directory_of_an_existing_topic_does_not_give_way_to_one_in_an
     disk.remove_tree("/data/Orders-0")
     for name in ("recovery-point", "replication"):  # or they would show a merge
         disk.unlink(f"/data/{name}-offset-checkpoint")
-    machine.disk = CaseInsensitiveDisk(disk)
+    machine.disk = ignoring_case(disk)
     async with machine.broker() as client:
         assert await values(client, "orders") == [b"kept"]
         assert (await client.produce("Orders", one(b"x")))[0] is ErrorCode.KAFKA_STORAGE_ERROR
@@ -173,7 +159,7 @@ async def test_the_directory_of_an_existing_topic_does_not_give_way_to_one_in_an
 @pytest.mark.parametrize("first", ["open_log", "open_future"])
 @pytest.mark.parametrize("second", ["open_log", "open_future"])
 def test_a_log_directory_refuses_a_partition_that_differs_only_in_case(first, second):
-    disk = CaseInsensitiveDisk(SimDisk(Random(1)))
+    disk = ignoring_case(SimDisk(Random(1)))
     log_dir = start(disk)
     fill(getattr(log_dir, first)("orders", 0, SMALL, now_ms=NOW_MS, topic_id=ID), 3)
     for _ in ("while the first is open", "before it is opened"):

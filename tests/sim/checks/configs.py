@@ -1,8 +1,8 @@
 """The configs that each topic may have, as its clients know them.
 
 Retention, compaction and rolls are judged by these, never by what a node believes. A config counts
-from the moment at which it is requested. Once another is acknowledged, it counts only for the nodes
-that have yet to apply that one.
+from the moment at which a controller decides on its request. Once a later request is acknowledged,
+it counts only for the nodes that have yet to apply that one.
 """
 
 from __future__ import annotations
@@ -41,7 +41,6 @@ class Version:
     """One state of a topic's configs."""
 
     config: LogConfig
-    is_acknowledged: bool = False  # otherwise its request may still take effect
     replaced_at: int | None = None  # an offset of the metadata log
     applied_s: dict[Node, float] = field(default_factory=dict)  # since when each is past it
     dropped_by: set[Node] = field(default_factory=set)
@@ -51,11 +50,12 @@ class Configs:
     """The configs of all topics. `settings` are those of the brokers, if the model knows them."""
 
     def __init__(self, settings: Mapping[str, str] | None = None) -> None:
+        self.compacted_at_times: set[str] = set()  # topics whose policy may change to compact
         self._settings = settings
         self._versions: dict[str, list[Version]] = {}
         self._replaced: list[Version] = []
 
-    def request(self, topic: str, values: Mapping[str, str]) -> Version:
+    def request(self, topic: str, values: Mapping[str, str]) -> None:
         """Record that a topic is about to be created with these configs, or changed to them."""
         settings = self._settings or {}
         values = {key: settings[each] for key, each in SYNONYMS.items() if each in settings} | {
@@ -65,19 +65,17 @@ class Configs:
         policy = frozenset(values.get("cleanup.policy", "delete").split(","))
         version = Version(LogConfig(cleanup_policy=policy, **numbers))
         self._versions.setdefault(topic, []).append(version)
-        return version
 
-    def refuse(self, topic: str, version: Version) -> None:
-        """Record that a request has had no effect, and will have none."""
-        self._versions[topic].remove(version)
+    def versions_of(self, topic: str) -> list[Version]:
+        """Return a topic's configs so far. Call it before a change is sent."""
+        return list(self._versions[topic])
 
-    def acknowledge(self, topic: str, version: Version, metadata_offset: int) -> None:
-        """Record that a request has taken effect, no later than at this offset."""
-        for each in self._versions[topic]:
-            if each.is_acknowledged and each.replaced_at is None:
+    def replace(self, versions: list[Version], metadata_offset: int) -> None:
+        """Record that a later request has taken effect, no later than at this offset."""
+        for each in versions:
+            if each.replaced_at is None:
                 each.replaced_at = metadata_offset
                 self._replaced.append(each)
-        version.is_acknowledged = True
 
     def first(self, topic: str, believed: LogConfig) -> LogConfig:
         """Return the config with which a topic was created.

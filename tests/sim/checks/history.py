@@ -55,6 +55,7 @@ class History:
         # The segments of internal topics are so large that only their age can finish them.
         is_internal = partition.topic.startswith("__")
         self.is_compacted = config.compacts and (not is_internal or config.segment_ms < RUN_MS_MAX)
+        self.is_compacted |= partition.topic in model.configs.compacted_at_times
         has_retention = config.deletes and (
             config.retention_bytes >= 0 or 0 <= config.retention_ms < RUN_MS_MAX
         )
@@ -69,6 +70,7 @@ class History:
         self._committed_s: dict[Record, float] = {}  # when, in the world's time
         self._latest: dict[bytes | None, Record] = {}  # by key
         self._undecided: dict[int, list[Record]] = {}  # of open transactions, by producer id
+        self._obsolete: set[Record] = set()  # needed only until the policy allows compaction
         self._has_transactions = False
         self.rewinds: list[tuple[int, int]] = []  # epochs that began below the committed end
         self._used: set[tuple[Limit, object]] = set()
@@ -179,7 +181,8 @@ class History:
             self.ever_destroyed |= misjudged
             replica.destroyed.update(dict.fromkeys(misjudged, Cause.LOST_MARKER))
             gone -= misjudged
-        if self.is_compacted:
+        self._release_obsolete(replica.node)
+        if self._may_compact(replica.node):
             self.needed -= {each for each in gone if self._is_past_its_horizon(replica, each)}
         if gone:
             self.count("a committed record is removed only for a reason", len(gone))
@@ -188,6 +191,15 @@ class History:
                 f"{replica} has removed {span(lost)}, all committed, of {self.name} "
                 f"({self.model.kinds[self.where[0]]})"
             )
+
+    def _may_compact(self, node: Node) -> bool:
+        configs = self.model.configs.on(node, self.where[0])
+        return self.is_compacted and any(each.compacts for each in configs)
+
+    def _release_obsolete(self, node: Node) -> None:
+        if self._obsolete and self._may_compact(node):
+            self.needed -= self._obsolete
+            self._obsolete.clear()
 
     def _is_past_its_horizon(self, replica: Replica, record: Record) -> bool:
         """Return whether a record is a tombstone or a marker that compaction need not keep."""
@@ -244,18 +256,19 @@ class History:
             self.end_gaps -= {gap for gap in self.end_gaps if record.offset in gap}
             self._has_transactions |= record.transaction_of is not None
             if self.is_compacted:
-                self._release_superseded(record)
+                self._note_superseded(record)
+        self._release_obsolete(leader.node)
         self.elections.copies = self.min_isr
         self.end_offset = end_offset
 
-    def _release_superseded(self, record: Record) -> None:
-        """Release the records that compaction may remove now that this one is committed."""
+    def _note_superseded(self, record: Record) -> None:
+        """Note the records that compaction may remove now that this one is committed."""
         if record.transaction_of is None:
             self._supersede(record)
         elif not record.is_marker:
             self._undecided.setdefault(record.transaction_of, []).append(record)
         elif record.is_abort:
-            self.needed.difference_update(self._undecided.pop(record.transaction_of, ()))
+            self._obsolete.update(self._undecided.pop(record.transaction_of, ()))
         else:
             for each in self._undecided.pop(record.transaction_of, ()):
                 self._supersede(each)
@@ -265,9 +278,9 @@ class History:
         older, latest = (other, record) if other.offset < record.offset else (record, other)
         self._latest[record.key] = latest
         if older is not latest:
-            self.needed.discard(older)
+            self._obsolete.add(older)
         if record.value is None and self.config.delete_retention_ms < RUN_MS_MAX:
-            self.needed.discard(record)
+            self._obsolete.add(record)
 
     def _check_start(self, replica: Replica, partition: Partition) -> None:
         """Check the reason for a higher log start offset, and release the records below it."""

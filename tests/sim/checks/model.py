@@ -49,6 +49,7 @@ class Model:
     ) -> None:
         self.remark = remark
         self.configs = Configs(settings)
+        self.on_decision: list[Callable[[object], None]] = []  # see `decisions.py`
         self._partitions: dict[Where, _Partition] = {}
         self._committed: dict[tuple[str, Where], int] = {}
         self._owners: dict[tuple[str, int, Where], str] = {}

@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
+from .quorum import LOG as METADATA_LOG
 from .stored import SEGMENT
 
 if TYPE_CHECKING:
@@ -18,8 +19,12 @@ if TYPE_CHECKING:
 
 PREFIX = "removal: "
 SHOWN_FUNCTIONS = 6
+SNAPSHOT = ".checkpoint"
+TRIM = "a preallocated segment is trimmed"
 # The functions that are on the stack at each place. The first match counts.
 PLACES = {
+    TRIM: ("LogSegment.deactivate",),
+    "recovery deletes what old recoveries set aside": ("Aside._make_room",),
     "retention deletes a segment": ("Maintenance._delete_old_segments_of",),
     "compaction replaces segments": ("Cleaning._replace",),
     "compaction gives up a new segment": ("Cleaning._clean", "LogSegment.unlink"),
@@ -57,12 +62,22 @@ PLACES = {
     "a start replaces the metadata log with its snapshot": ("MetadataLog.recover",),
     "the metadata before a snapshot are deleted": ("MetadataLog.clean",),
 }
+# Likewise for metadata snapshots, which stand for the deleted part of that log.
+SNAPSHOT_PLACES = {
+    "an old metadata snapshot is deleted": ("MetadataLog.clean",),
+    "a start deletes an unfinished metadata snapshot": ("MetadataLog.recover",),
+    "a metadata snapshot is given up while it is written": ("SnapshotFile.abandon",),
+    "a metadata snapshot is given up while it is fetched": ("ArrivingFile.abandon",),
+}
 
 
 def place_of(node: Node, operation: str, path: str) -> str | None:
     """Return the line of the table for the disk call in progress, or None if it removes no log."""
     directory, _, name = path.rpartition("/")
-    if directory in node.log_dirs:
+    places = PLACES
+    if directory == METADATA_LOG and SNAPSHOT in name:
+        removes, places = operation == "unlink", SNAPSHOT_PLACES
+    elif directory in node.log_dirs:
         removes = operation in ("rename", "rmdir") and node.disk.is_dir(path)
     elif operation == "rename":
         removes = name.endswith(SEGMENT)
@@ -73,7 +88,7 @@ def place_of(node: Node, operation: str, path: str) -> str | None:
     functions = list(_functions())
     if "LogDir.promote_future" in functions or "LogDir.promote_found_future" in functions:
         return None  # a future log gets its final name
-    for place, needed in PLACES.items():
+    for place, needed in places.items():
         if all(each in functions for each in needed):
             return PREFIX + place
     return f"{PREFIX}unlisted, in {' < '.join(functions[:SHOWN_FUNCTIONS])}"

@@ -24,8 +24,8 @@ from .history import History
 from .losses import Cause, forget_losses, note_fault, note_start, note_warning
 from .model import Model, Violation
 from .quorum import LOG as METADATA_LOG
-from .removals import PLACES, PREFIX, place_of
-from .stored import CLEANED, SEGMENT, SWAPPED
+from .removals import PLACES, PREFIX, SNAPSHOT_PLACES, TRIM, place_of
+from .stored import CLEANED, SEGMENT, SWAPPED, segment_paths
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -71,7 +71,7 @@ class Replicas(Observer):
         logger.addHandler(handler)
         for node in self._cluster.nodes:
             node.observe(self)
-        for place in PLACES:  # one that is never reached has a line too
+        for place in (*PLACES, *SNAPSHOT_PLACES):  # one that is never reached has a line too
             self._model.count(PREFIX + place, times=0)
         try:
             for looks in count():
@@ -192,6 +192,8 @@ class Replicas(Observer):
         if place := place_of(node, operation, path):
             self._model.count(place)
         directory, _, name = path.rpartition("/")
+        if operation == "create" and name.endswith(SEGMENT):
+            self._check_roll(node, directory)
         if directory == METADATA_LOG and operation == "append":
             self._check_new_leaders()
         if operation == "rename" and directory in node.log_dirs:
@@ -209,13 +211,26 @@ class Replicas(Observer):
                 # After a clean stop, as in Apache Kafka, only the invalid segment may be cut.
                 if operation == "truncate" or not self._starting.get(node):
                     replica.recovers_from = replica.files.invalid_from
-            elif operation == "truncate" and name.endswith(SEGMENT) and self.on_truncation:
-                self.on_truncation(history, replica)
+            elif operation == "truncate" and name.endswith(SEGMENT):
+                if self.on_truncation and place != PREFIX + TRIM:
+                    self.on_truncation(history, replica)
             elif operation == "rename" and name.endswith(CLEANED) and self.on_swap:
                 self.on_swap(history, replica)
         elif replica.partition is not None:  # it may have truncated since the last look
             replica.epochs.forget_from(replica.partition.log_end_offset)
         replica.is_changed = True
+
+    def _check_roll(self, node: Node, directory: str) -> None:
+        """Check that with flush.messages=1 a power loss cannot leave a gap before a new segment."""
+        found = self._in(node, directory)
+        if found is None or (partition := found[1].partition) is None or partition.removed:
+            return
+        if found[1].life == node.lives and found[0].config.flush_messages == 1:
+            found[0].count("with flush.messages=1, a roll follows the sync of all records")
+            for path in filter(node.disk.has_unsynced_bytes, segment_paths(node, partition)):
+                self._violation = self._violation or Violation(
+                    f"{node.name} begins a segment before {path} is synced, with flush.messages=1"
+                )
 
     def after_write(self, node: Node, path: str, position: int, size: int) -> None:
         """Check that no append takes a segment beyond `segment.bytes`, except its first.

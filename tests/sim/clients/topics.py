@@ -17,6 +17,7 @@ from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsResponse,
 )
 from kbroker.wire.messages.create_topics import (
+    CreatableReplicaAssignment,
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
@@ -188,3 +189,19 @@ async def look_at_topics(context: Context) -> None:
             context.model.listed([topic.name or "" for topic in response.topics], asked)
     except ClientError:
         pass
+
+
+async def create_on(
+    context: Context, topic: str, assignments: list[list[int]], configs: dict[str, str]
+) -> None:
+    """Create a topic with these brokers for each partition, and tell the model."""
+    request = request_for.create_topic(topic, -1, -1, configs=configs, timeout_ms=5000)
+    request.topics[0].assignments = [
+        CreatableReplicaAssignment(partition_index=index, broker_ids=brokers)
+        for index, brokers in enumerate(assignments)
+    ]
+    context.model.configs.request(topic, configs)
+    async with context.client() as client:
+        (created,) = (await client.ask_any(request, CreateTopicsResponse)).topics
+    assert not created.error_code, created
+    context.model.topic_is(topic, True)

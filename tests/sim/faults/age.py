@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.broker.coordinators.transaction import rules
+from kbroker.storage.disk.quarantine import ASIDE, KEPT_RECOVERIES
 
 from .drawn import Fault
 
@@ -62,7 +63,8 @@ def clock_jumps_of(seed: int, nodes: int, last_s: float) -> Iterator[Fault]:
 def high_offsets(cluster: SimCluster, wheres: Iterable[Where]) -> Iterator[None]:
     """Let the logs that brokers create within the block begin just below 2**31 or 2**32.
 
-    Each log directory gets an empty segment, as if retention had deleted all before it.
+    Each log directory gets an empty segment, as if retention had deleted all before it, and as many
+    files that earlier recoveries have set aside as a broker keeps.
     """
     rng, prepared = cluster.world.rng("high offsets"), []
     for topic, index in wheres:
@@ -71,9 +73,11 @@ def high_offsets(cluster: SimCluster, wheres: Iterable[Where]) -> Iterator[None]
             for log_dir in node.log_dirs:
                 prepared.append((node.disk, f"{log_dir}/{topic}-{index}"))
                 node.disk.put(f"{log_dir}/{topic}-{index}/{offset:020}.log", b"")
+                for number in range(1, KEPT_RECOVERIES + 1):
+                    node.disk.put(f"{log_dir}/{topic}-{index}/{ASIDE}{number}-{0:020}.log-0", b"x")
     yield
     for disk, directory in prepared:
-        if len(disk.names(directory)) == 1:  # no broker has opened it
+        if len(disk.names(directory)) == 1 + KEPT_RECOVERIES:  # no broker has opened it
             disk.put(directory, None)
 
 

@@ -7,6 +7,7 @@
 | a voter is added that is gone, or only a broker | nothing: it is refused |
 | a live broker is unregistered | its place in the ISR and the ELR, until it is restarted |
 | disks are replaced, or a log directory is left out | the replicas that were there |
+| a topic is created again while a broker is down, or a log directory is full | nothing |
 
 The operator makes one mistake at a time, but each may meet any other fault. No voter loses its
 metadata for good, which only `quorum_storm` can allow for.
@@ -23,17 +24,20 @@ import trio
 
 from kbroker.compat.kit import request_for
 from kbroker.storage.errors import DiskError
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 from tests.sim.checks.losses import serves
 from tests.sim.checks.model import Violation
 from tests.sim.checks.quorum import LOG
-from tests.sim.clients.common import AGAIN_S, MAY_PASS, call
+from tests.sim.clients.common import AGAIN_S, MAY_PASS, call, until_none
 from tests.sim.clients.operator.facts import demand
+from tests.sim.clients.topics import create_on
 from tests.sim.simulator import voters
-from tests.sim.simulator.cluster import DATA, MORE_DATA
+from tests.sim.simulator.cluster import BEGAN_MS, DATA, MORE_DATA, PORT
 
 from .drawn import Fault
+from .renewals import WHILE_DOWN, WHILE_FULL, Renewals
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
@@ -50,7 +54,11 @@ UNREGISTERED = "a live broker is unregistered"
 NEW_DISK = "a disk is replaced"
 NEW_DISKS = "all brokers stop, and some disks are replaced"
 LEFT_OUT = "a log directory is left out"
-KINDS = (REMOVED_LOG, EMPTY_VOLUME, GONE_VOTER, UNREGISTERED, NEW_DISK, NEW_DISKS, LEFT_OUT)
+OF_NODES = (REMOVED_LOG, EMPTY_VOLUME, GONE_VOTER, UNREGISTERED, NEW_DISK, NEW_DISKS, LEFT_OUT)
+OF_TOPICS = (WHILE_DOWN, WHILE_FULL)
+KINDS = (*OF_NODES, *OF_TOPICS)
+ORDER_MATTERS = (REMOVED_LOG, NEW_DISKS)  # only some orders of events are risky, so they come twice
+SPREAD = "spread"  # a topic with a partition for each rotation of the brokers
 WITH_ONE_VOTER = (EMPTY_VOLUME, NEW_DISKS)
 UNCLEAN = 1  # a type of election
 VOLUME = "/empty"
@@ -67,10 +75,22 @@ def kinds_with(voter_count: int) -> list[str]:
 def mistakes_of(seed: int, last_s: float, brokers: list[int], voter_count: int) -> Iterator[Fault]:
     """Yield a seed's mistakes, which begin within `last_s`. `brokers` are no voters."""
     rng = Random(f"{seed} mistakes")
-    kinds = [*kinds_with(voter_count), REMOVED_LOG]  # which matters only after certain changes
-    for _ in range(rng.randint(1, 3)):
+    kinds = [each for each in (*OF_NODES, *ORDER_MATTERS) if each in kinds_with(voter_count)]
+    drawn = rng.choices(kinds, k=rng.randint(1, 3)) + rng.sample(OF_TOPICS, rng.randint(0, 1))
+    for kind in drawn:
         at_s, for_s = rng.uniform(last_s / 4, last_s), rng.uniform(0.5, 4)
-        yield Fault(round(at_s, 3), rng.choice(kinds), round(for_s, 3), rng.choice(brokers))
+        yield Fault(round(at_s, 3), kind, round(for_s, 3), rng.choice(brokers))
+
+
+def settings_with_mistakes(seed: int) -> dict[str, str]:
+    """Return broker settings for a seed with mistakes.
+
+    A controller that restarts from a snapshot knows less than one that replays its log, so most
+    seeds write snapshots often, whatever their age.
+    """
+    if Random(f"{seed} snapshots").random() < 0.25:
+        return {}
+    return {"metadata.log.max.record.bytes.between.snapshots": "300"}
 
 
 class Mistakes:
@@ -97,6 +117,23 @@ class Mistakes:
         self._directories = {each: voters.directory(each.id, 0) for each in self._brokers}
         self._one_at_a_time = trio.Lock()
 
+    async def prepare(self, adapted: Callable[[dict[str, str]], dict[str, str]]) -> None:
+        """Store a record on the brokers in each order of replicas. Call it before the faults.
+
+        The controller breaks ties by that order, and the clients' topics have only a few. `adapted`
+        gives a topic's configs the form that the simulation needs.
+        """
+        context, ids = self._context, [each.id for each in self._brokers]
+        self._renewals = Renewals(context, self._start, adapted({}))
+        orders = [ids[first:] + ids[:first] for first in range(len(ids))]
+        configs = adapted({"flush.messages": "1", "min.insync.replicas": "1"})
+        await create_on(context, SPREAD, orders, configs)
+        await until_none(lambda: self._replicas.unopened)
+        batch = build_batch([NewRecord(BEGAN_MS, None, b"spread")])
+        for index, order in enumerate(orders):
+            async with context.caller(f"node{order[0]}", PORT) as leader:
+                await demand(leader, request_for.produce(SPREAD, batch, partition=index), 12)
+
     async def make(self, fault: Fault) -> None:
         """Make a mistake at its time, and return when the operator has undone what it can."""
         await trio.sleep(fault.at_s)
@@ -109,6 +146,8 @@ class Mistakes:
             NEW_DISK: self._replace_disk,
             NEW_DISKS: self._replace_disks,
             LEFT_OUT: self._leave_out,
+            WHILE_DOWN: self._renewals.while_down,
+            WHILE_FULL: self._renewals.while_full,
         }[fault.kind]
         async with self._one_at_a_time:
             model.remark(f"mistake: {fault}")
@@ -188,7 +227,7 @@ class Mistakes:
         if rng.random() < 0.5:
             await _halt(node, rng)
         try:
-            async with self._context.any_node() as caller:
+            async with self._context.caller(rng.choice(self._voters).name, PORT) as caller:
                 await call(caller, voters.add_voter(node.id, self._directories[node]))
         finally:
             await self._start(node)
@@ -222,18 +261,21 @@ class Mistakes:
         await self._start(node)
 
     async def _replace_disks(self, _: Node, for_s: float, rng: Random) -> None:
-        """Stop the brokers in turn. Those with new disks return first, and the intact one last."""
+        """Stop the brokers in turn. Those with new disks return first, and the intact one last.
+
+        The controller may be restarted before each returns.
+        """
         for node in rng.sample(self._brokers, len(self._brokers)):
             await _halt(node, rng)
         *emptied, intact = rng.sample(self._brokers, len(self._brokers))
         for node in emptied:
+            if rng.random() < 0.7:
+                await _halt(self._voters[0], rng)
+                await self._start(self._voters[0])
             await _halt(node, rng)
             self._empty(node, node.log_dirs)
             await self._start(node)
             await trio.sleep(for_s)
-            if rng.random() < 0.7:
-                await _halt(self._voters[0], rng)
-                await self._start(self._voters[0])
         await self._start(intact)
 
     def _empty(self, node: Node, log_dirs: list[str]) -> None:

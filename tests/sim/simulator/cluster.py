@@ -15,6 +15,7 @@ on.
 
 from __future__ import annotations
 
+import re
 from contextlib import asynccontextmanager, contextmanager, nullcontext
 from functools import partial
 from math import inf
@@ -78,6 +79,8 @@ UNREGISTERED = (ErrorCode.STALE_BROKER_EPOCH, ErrorCode.BROKER_ID_NOT_REGISTERED
 NOTICE_S = (
     0.5  # in which a process may still react to the error of a full disk that has space again
 )
+START_NOTICE_S = 5.0  # likewise for a start, which also closes its logs before it ends
+OF_PARTITION = re.compile(r"/\w+/(?!__cluster_metadata-)[^/]+/")  # matches the path of a file
 
 
 class Observer:
@@ -146,13 +149,15 @@ class NodeDisk(SimDisk):
         try:
             super().check_room(path, more)
         except DiskError as error:
-            self.injected[error.reason] = self._world.now_s
+            # A partition for which a start finds no space stays offline, and the start goes on.
+            if self._is_serving() or not OF_PARTITION.match(path):
+                self.injected[error.reason] = self._world.now_s
             raise
 
-    def forget_past_errors(self) -> None:
-        """Drop the entries of `injected` whose fault is over."""
+    def forget_past_errors(self, notice_s: float = NOTICE_S) -> None:
+        """Drop the entries of `injected` whose fault has been over for `notice_s`."""
         if self.capacity is None:
-            since_s = self._world.now_s - NOTICE_S
+            since_s = self._world.now_s - notice_s
             self.injected = {text: at_s for text, at_s in self.injected.items() if at_s >= since_s}
 
     def sleep(self, seconds: float) -> None:
@@ -357,6 +362,8 @@ class Node:
         self._world.note(f"{self.name} has ended")
         if isinstance(self.process.outcome, Error):
             self.errors.append(self.process.outcome.error)
+            if isinstance(self.errors[-1], StartupError):
+                self.disk.forget_past_errors(START_NOTICE_S)
             self.disk_errors[self.errors[-1]] = tuple(self.disk.injected)
             if self._started_s <= self.registration_at_risk_until_s:
                 self._at_risk.add(self.errors[-1])

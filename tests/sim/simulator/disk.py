@@ -233,6 +233,7 @@ class PosixDisk:
         self.capacity = capacity
         self.files_max: int | None = None  # the number of inodes, of which directories take none
         self.has_syncfs = True
+        self.ignores_case = False  # as macOS does: a name keeps the case in which it was created
         self.now_ms = 0
         self.lives = 0  # power losses so far
         self.calls = 0  # only those that change something
@@ -504,7 +505,7 @@ class PosixDisk:
     def make_dir(self, path: str) -> None:
         directory = self._root
         for name in _parts(path):
-            node = directory.seen.get(name)
+            node = directory.seen.get(self._stored(directory, name))
             if node is None:
                 self.call("make_dir", path)
                 node = _Directory()
@@ -586,8 +587,15 @@ class PosixDisk:
         for name in _parts(path):
             if not isinstance(node, _Directory):
                 return None
-            node = node.seen.get(name)
+            node = node.seen.get(name) or node.seen.get(self._stored(node, name))
         return node
+
+    def _stored(self, directory: _Directory, name: str) -> str:
+        """Return the name as the directory has it, or unchanged if it is missing."""
+        if not self.ignores_case or name in directory.seen:
+            return name
+        wanted = name.lower()
+        return next((each for each in list(directory.seen) if each.lower() == wanted), name)
 
     def _inode(self, path: str) -> _Inode:
         node = self._find(path)
@@ -603,7 +611,8 @@ class PosixDisk:
 
     def _parent(self, path: str) -> tuple[_Directory, str]:
         directory, _, name = path.rpartition("/")
-        return self._directory(directory), name
+        parent = self._directory(directory)
+        return parent, self._stored(parent, name)
 
 
 class WindowsDisk(Reopening, WindowsRules, PosixDisk):

@@ -12,12 +12,11 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
-from kbroker.wire.messages.create_topics import CreatableReplicaAssignment, CreateTopicsResponse
 from tests.sim.checks import audit
 from tests.sim.clients.common import Context
 from tests.sim.clients.producer import Producer
+from tests.sim.clients.topics import create_on
 from tests.sim.faults.aimed import CONTROLLER, MOMENTS, Moments, aimed_faults_of, strike
 from tests.sim.faults.drawn import STORM_S
 from tests.sim.faults.features import AUTHORIZER
@@ -99,19 +98,3 @@ class AimedStorm(RecordStorm):
                         faults.start_soon(strike, cluster, moments, fault)
                     else:
                         faults.start_soon(inject, context, fault)
-
-
-async def create_on(
-    context: Context, topic: str, assignments: list[list[int]], configs: dict[str, str]
-) -> None:
-    """Create a topic with these brokers for each partition, and tell the model."""
-    request = request_for.create_topic(topic, -1, -1, configs=configs, timeout_ms=5000)
-    request.topics[0].assignments = [
-        CreatableReplicaAssignment(partition_index=index, broker_ids=brokers)
-        for index, brokers in enumerate(assignments)
-    ]
-    context.model.configs.request(topic, configs)
-    async with context.client() as client:
-        (created,) = (await client.ask_any(request, CreateTopicsResponse)).topics
-    assert not created.error_code, created
-    context.model.topic_is(topic, True)

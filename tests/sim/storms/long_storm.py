@@ -26,7 +26,7 @@ from tests.sim.checks.replicas import LOOK_S, Replicas
 from tests.sim.checks.stored import segment_paths
 from tests.sim.clients.common import WHOLE_S, Context, until_none
 from tests.sim.clients.long_lived import Client
-from tests.sim.clients.topics import move_replicas
+from tests.sim.clients.topics import create_on, move_replicas
 from tests.sim.faults.age import high_offsets
 from tests.sim.faults.aimed import CONTROLLER
 from tests.sim.faults.damage import DAMAGES, Damages
@@ -36,7 +36,7 @@ from tests.sim.faults.mistakes import KINDS as MISTAKE_KINDS
 from tests.sim.faults.mistakes import Mistakes
 from tests.sim.simulator.cluster import SYNC_S
 
-from .aimed_storm import AimedStorm, create_on
+from .aimed_storm import AimedStorm
 from .feature_clients import FeatureClients
 from .record_storm import CALM_S, OF_A_CLUSTER, check_settled
 
@@ -183,6 +183,7 @@ class LongStorm(AimedStorm):
         async with trio.open_nursery() as watchers:
             watchers.start_soon(replicas.watch)
             if MISTAKES in self.features:
+                await mistakes.prepare(self.topic_configs)
                 watchers.start_soon(mistakes.watch)
             features = FeatureClients(self, context, replicas)
             await features.prepare()

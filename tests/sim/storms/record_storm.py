@@ -49,7 +49,7 @@ from tests.sim.faults.drawn import (
 )
 from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS, MISTAKES, OPERATOR
 from tests.sim.faults.mistakes import KINDS as MISTAKE_KINDS
-from tests.sim.faults.mistakes import Mistakes, kinds_with, mistakes_of
+from tests.sim.faults.mistakes import Mistakes, kinds_with, mistakes_of, settings_with_mistakes
 from tests.sim.simulator.cluster import DATA, MORE_DATA
 from tests.sim.simulator.voters import initial_voters
 from tests.sim.storm import Storm
@@ -145,6 +145,7 @@ class RecordStorm(Storm):
 
     def prepare(self, node: Node) -> None:
         if MISTAKES in self.features:
+            node.disk.ignores_case = Random(f"{self.seed} case").random() < 0.5
             node.format(initial_voters(node, self.voters))
 
     @property
@@ -188,6 +189,8 @@ class RecordStorm(Storm):
         }
         if OPERATOR in self.features or MISTAKES in self.features:
             settings["log.dirs"] = f"{DATA},{MORE_DATA}"
+        if MISTAKES in self.features:
+            settings |= settings_with_mistakes(self.seed)
         if OPERATOR in self.features:
             settings["log.initial.task.delay.ms"] = "0"
             settings["log.retention.check.interval.ms"] = "2000"
@@ -265,6 +268,7 @@ class RecordStorm(Storm):
         await cluster.ready()
         if MISTAKES in self.features:
             context.mistakes = Mistakes(context, replicas, self.voters, started)
+            await context.mistakes.prepare(self.topic_configs)
             watchers.start_soon(context.mistakes.watch)
         await self.create(context, TOPIC, PARTITIONS, SMALL_SEGMENTS)
         wheres = [(TOPIC, i) for i in range(PARTITIONS if self.has("more producers") else 1)]

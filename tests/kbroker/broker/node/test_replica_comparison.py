@@ -17,8 +17,8 @@ from tests.sim.checks.replicas import Replicas
 from tests.sim.checks.stored import segments_of
 from tests.sim.clients.common import Context
 from tests.sim.clients.table import Table
+from tests.sim.clients.topics import create_on as create_on_brokers
 from tests.sim.simulator.cluster import BEGAN_MS, DATA, simulate
-from tests.sim.storms.aimed_storm import create_on as create_on_brokers
 from tests.storage.logs import batch_of
 
 from .replicated import create, create_on, in_sync, led, reassign, whole

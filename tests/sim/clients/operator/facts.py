@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import trio
@@ -12,8 +13,9 @@ from tests.sim.checks.model import Violation
 from tests.sim.clients.common import TryAgain, call
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Iterator
+    from collections.abc import Awaitable, Callable, Iterator
 
+    from tests.sim.checks.model import Model
     from tests.sim.clients.common import Context
     from tests.sim.simulator.broker import Caller
 
@@ -22,37 +24,72 @@ class Refused(TryAgain):
     """A request has had no effect, and will have none."""
 
 
-class Fact:
-    """A value that only the operator changes. A change without a response may still take effect."""
+@dataclass(eq=False)
+class _Change:
+    request: object
+    value: object
 
-    def __init__(self, name: str, value: object) -> None:
+
+class Fact:
+    """A value that only the operator changes, one request after the other.
+
+    A change without a response counts from when a node decides on it (`checks/decisions.py`), until
+    one that was sent after that is acknowledged. `on_decision` is told each value that is decided.
+    """
+
+    def __init__(
+        self,
+        model: Model,
+        name: str,
+        value: object,
+        on_decision: Callable[[Any], object] = lambda value: None,
+    ) -> None:
         self.name = name
         self.acknowledged = value
-        self._in_doubt: list[object] = []
+        self._on_decision = on_decision
+        self._unanswered: list[_Change] = []
+        self._in_doubt: list[_Change] = []
+        model.on_decision.append(self._note_decision)
+
+    @property
+    def possible(self) -> list[object]:
+        """Return the values that would pass a check."""
+        return [self.acknowledged, *(each.value for each in self._in_doubt)]
 
     @property
     def is_certain(self) -> bool:
         """Return whether only the acknowledged value would pass a check."""
-        return all(each == self.acknowledged for each in self._in_doubt)
+        return all(each == self.acknowledged for each in self.possible)
 
-    async def change(self, value: object, request: Awaitable[object]) -> None:
-        """Wait for a request that sets the value, and raises an error unless it has done so."""
-        self._in_doubt.append(value)
+    async def change(self, value: object, request: object, response: Awaitable[object]) -> None:
+        """Wait for a request's `response`, which raises an error unless the value is set."""
+        change, earlier = _Change(request, value), len(self._in_doubt)
+        self._unanswered.append(change)
         try:
-            await request
+            await response
         except Refused:
-            self._in_doubt.pop()
+            self._forget(change, self._in_doubt)
             raise
-        self._in_doubt.pop()
+        self._forget(change, self._in_doubt[earlier:])
         self.acknowledged = value
 
+    def _forget(self, answered: _Change, in_doubt: list[_Change]) -> None:
+        self._unanswered.remove(answered)
+        self._in_doubt = [each for each in in_doubt if each is not answered]
+
+    def _note_decision(self, request: object) -> None:
+        for each in self._unanswered:
+            if each.request == request:
+                self._in_doubt.append(each)
+                self._on_decision(each.value)
+
     def doubt(self, value: object) -> None:
-        """Allow an earlier value to come back."""
-        self._in_doubt.append(value)
+        """Allow an earlier value to come back, until the next change is acknowledged."""
+        self._in_doubt.append(_Change(None, value))
 
     def contradiction(self, found: object) -> str:
         """Describe a value that the fact cannot have, or return ""."""
-        if found == self.acknowledged or found in self._in_doubt:
+        if found in self.possible:
             return ""
         return f"{self.name} is {found}, and {self.acknowledged} was acknowledged"
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
-from kbroker.client.admin.groups import committed_offsets, describe_group, find_group
+from kbroker.client.admin.groups import committed_offsets, describe_group, find_group, list_groups
 from kbroker.client.group_member import joined
 from kbroker.client.records.reading import BEGINNING
 from kbroker.compat.kit import request_for
+from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
+from tests.sim.checks.decisions import OffsetChange
 from tests.sim.checks.model import Violation
 from tests.sim.clients.common import TryAgain
 
@@ -34,12 +36,15 @@ class Groups:
         self._context = context
         self._replicas = replicas
         self._numbers = count(1)
-        self._offset = Fact(f"the offset of the group {GROUP}", None)
+        self._offset = Fact(context.model, f"the offset of the group {GROUP}", None)
+        # As 3.9, the leader epochs of the coordinator and the possible offsets, at each deletion.
+        self._deleted: list[tuple[dict[int, int], list[object]]] = []
         self.actions = {
             "resets a group's offset": self._reset,
             "deletes a group's offset": self._delete_offset,
             "deletes a group": self._delete,
             "reads a group's offset": self._read,
+            "describes all groups": self._describe_all,
         }
         if "group.version" in context.release.features:
             self.actions["converts a group's protocol"] = self._convert
@@ -49,11 +54,28 @@ class Groups:
             return await demand(coordinator, request, version)
 
     async def _set(self, offset: int | None, request: Any, version: int | None = None) -> None:
-        if offset is None and "group.version" not in self._context.release.features:
-            # Kafka's old coordinator acknowledges a deletion before it is committed.
-            self._offset.doubt(self._offset.acknowledged)
-        async with self._context.coordinator(GROUP) as coordinator:
-            await self._offset.change(offset, demand(coordinator, request, version))
+        context = self._context
+        async with context.coordinator(GROUP) as coordinator:
+            if offset is None and "group.version" not in context.release.features:
+                (node,) = (each for each in context.cluster.nodes if each.name == coordinator.host)
+                own = (each for each in node.partitions if each.topic == CONSUMER_OFFSETS)
+                epochs = {each.index: each.leader_epoch for each in own}
+                self._deleted.append((epochs, self._offset.possible))
+            response = demand(coordinator, request, version)
+            await self._offset.change(offset, OffsetChange(GROUP, offset), response)
+        if offset is not None:
+            self._deleted.clear()
+
+    def _allow_lost_deletions(self) -> None:
+        """Let an offset come back if its coordinator was replaced after the deletion.
+
+        Kafka's old coordinator acknowledges a deletion before it is committed.
+        """
+        histories = (x for x in self._replicas.histories.values() if x.where[0] == CONSUMER_OFFSETS)
+        latest = {each.where[1]: each.elections.epoch for each in histories}
+        for epochs, offsets in self._deleted:
+            for offset in offsets if epochs != latest else ():
+                self._offset.doubt(offset)
 
     async def _reset(self) -> None:
         offset = next(self._numbers)
@@ -79,13 +101,25 @@ class Groups:
         self._replicas.look()
         if may_be_old or self._context.has_deposed_coordinator or self._replicas.has_lost:
             raise TryAgain
+        self._allow_lost_deletions()
         offset.check(found)
+
+    async def _describe_all(self) -> None:
+        """Check that no partition has two owners in a stable group, unless it is a share group."""
+        async with self._context.client() as client:
+            for listing in await list_groups(client):
+                group = await describe_group(client, listing)
+                owned = [where for member in group.members for where in set(member.partitions)]
+                if group.state == "Stable" and group.type.lower() != "share":
+                    self._context.model.count("a stable group has one owner for each partition")
+                    if len(owned) > len(set(owned)):
+                        raise Violation(f"a partition has two owners in {group}")
 
     async def _convert(self) -> None:
         """Let a member of KIP-848 join a classic group and leave it. The offsets must stay."""
         number = next(self._numbers)
         group = f"converted{number}"
-        offset = Fact(f"the offset of the group {group}", number)
+        offset = Fact(self._context.model, f"the offset of the group {group}", number)
         await self._demand(group, request_for.commit(group, TOPIC, {0: number}), 9)
         async with (
             self._context.client() as client,

@@ -43,10 +43,11 @@ class Settings:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._rng = context.cluster.world.rng("operator's settings")
-        self._level = Fact(FEATURE, 2 if FEATURE in context.release.features else None)
-        self._quota = Fact(f"the quota of {USER}", None)
-        self._iterations = Fact(f"the credential of {USER}", None)
-        self._has_acl = Fact(f"the existence of the ACL of {USER}", False)
+        model = context.model
+        self._level = Fact(model, FEATURE, 2 if FEATURE in context.release.features else None)
+        self._quota = Fact(model, f"the quota of {USER}", None)
+        self._iterations = Fact(model, f"the credential of {USER}", None)
+        self._has_acl = Fact(model, f"the existence of the ACL of {USER}", False)
         self.facts = (self._level, self._quota, self._iterations, self._has_acl)
         self.actions = {"changes a quota": self._change_quota, "changes a user": self._change_user}
         if FEATURE in context.release.features:
@@ -58,12 +59,12 @@ class Settings:
         level, how = (1, DOWNGRADE) if self._level.acknowledged == 2 else (2, UPGRADE)
         update = FeatureUpdateKey(feature=FEATURE, max_version_level=level, upgrade_type=how)
         request = UpdateFeaturesRequest(timeout_ms=5000, feature_updates=[update])
-        await self._level.change(level, demand_of_any(self._context, request))
+        await self._level.change(level, request, demand_of_any(self._context, request))
 
     async def _change_quota(self) -> None:
         rate = self._rng.choice((None, float(self._rng.randint(1, 1 << 20))))
         request = quotas.alteration_request(ENTITY, {QUOTA: rate})
-        await self._quota.change(rate, demand_of_any(self._context, request))
+        await self._quota.change(rate, request, demand_of_any(self._context, request))
 
     async def _change_user(self) -> None:
         iterations = self._rng.choice((None, self._rng.randint(4096, 8192)))
@@ -79,14 +80,14 @@ class Settings:
                 salted_password=bytes(32),
             )
             request.upsertions = [credential]
-        await self._iterations.change(iterations, demand_of_any(self._context, request))
+        await self._iterations.change(iterations, request, demand_of_any(self._context, request))
 
     async def _change_acl(self) -> None:
         has_acl = not self._has_acl.acknowledged
         request = (
             acls.creation_request([ACL]) if has_acl else DeleteAclsRequest(filters=[ACL_FILTER])
         )
-        await self._has_acl.change(has_acl, demand_of_any(self._context, request))
+        await self._has_acl.change(has_acl, request, demand_of_any(self._context, request))
 
     async def contradiction(self, client: Cluster) -> str:
         """Describe what the client's broker says wrongly, or return "". Raises ClientError."""

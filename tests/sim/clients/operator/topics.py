@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.client.admin.log_dirs import describe_log_dirs
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.old_batches import OldRecord, old_set, wrapped
 from kbroker.config.keys.quotas import MOVE_RATE
+from kbroker.storage.record import any_format
 from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ResourceType
+from kbroker.wire.messages import alter_configs as alter
 from kbroker.wire.messages import alter_replica_log_dirs as log_dirs
 from kbroker.wire.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
@@ -19,7 +24,7 @@ from tests.sim.clients.common import TryAgain, call
 from tests.sim.simulator.cluster import BEGAN_MS, PORT
 from tests.sim.simulator.disk import reported_path, simulated_path
 
-from .facts import Fact, Refused, demand, demand_of_any
+from .facts import Fact, demand, demand_of_any
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -35,7 +40,10 @@ RENEWED = "renewed"  # is deleted and created again
 PARTITIONS_MAX = 3
 REPLICAS = 2
 COMPRESSIONS = ("producer", "producer", "uncompressed", "gzip", "snappy", "lz4", "zstd")
-CANCELLED_SHARE = 0.2  # of the requests to move a log
+# The cleanup policies among which the topic of one run switches.
+POLICIES = (("delete",), ("delete", "compact"), ("delete", "compact", "compact,delete"))
+CANCELLED_SHARE = 0.2  # of the requests to move a log or a replica
+MAX_TIMESTAMP = -3
 
 
 class Topics:
@@ -51,9 +59,10 @@ class Topics:
         self._replicas = replicas
         self._adapted = adapted
         self._rng = context.cluster.world.rng("operator's topics")
-        self._compacts = self._rng.random() < 0.3
-        self._configs = Fact(f"the config of {TOPIC}", self._new_configs())
-        self._partitions = Fact(f"the number of partitions of {TOPIC}", 1)
+        self._policies = self._rng.choice(POLICIES)
+        model, on_decision = context.model, partial(context.model.configs.request, TOPIC)
+        self._configs = Fact(model, f"the config of {TOPIC}", self._new_configs(), on_decision)
+        self._partitions = Fact(model, f"the number of partitions of {TOPIC}", 1)
         self.facts = (self._configs, self._partitions)
         self.actions = {
             "changes a topic's config": self._change_configs,
@@ -64,13 +73,18 @@ class Topics:
             "moves a log to another directory": self._move_log,
             "deletes records": self._delete_records,
             "looks up an offset by time": self._look_up_time,
+            "looks up the latest timestamp": self._look_up_latest_time,
         }
+        if context.release.name == "3.9":
+            self.actions["writes and reads in an old format"] = self._use_old_format
 
     async def create(self) -> str:
         """Create the topics, and return the cleanup policy of TOPIC."""
         context, configs = self._context, self._configs.acknowledged
         known = context.model.configs
-        known.acknowledge(TOPIC, known.request(TOPIC, configs), 0)
+        known.request(TOPIC, configs)
+        if "compact" in self._policies:
+            known.compacted_at_times.add(TOPIC)
         await self._create(TOPIC, configs)
         known.request(RENEWED, self._adapted({}))
         await self._create(RENEWED, self._adapted({}))
@@ -86,12 +100,13 @@ class Topics:
 
     def _new_configs(self) -> dict[str, str]:
         rng = self._rng
-        policies = ("compact", "compact,delete") if self._compacts else ("delete",)
         return self._adapted(
             {
-                "cleanup.policy": rng.choice(policies),
+                "cleanup.policy": rng.choice(self._policies),
                 "compression.type": rng.choice(COMPRESSIONS),
                 "internal.segment.bytes": rng.choice(("500", "1500")),
+                "min.cleanable.dirty.ratio": "0.1",
+                "preallocate": rng.choice(("false", "false", "true")),
                 "retention.bytes": rng.choice(("-1", "-1", "1000")),
                 "retention.ms": rng.choice(("-1", "-1", "3000")),
             }
@@ -99,25 +114,27 @@ class Topics:
 
     async def _change_configs(self) -> None:
         context, configs = self._context, self._new_configs()
-        version = context.model.configs.request(TOPIC, configs)
         request = request_for.set_configs(ResourceType.TOPIC, TOPIC, configs)
-        try:
-            await self._configs.change(configs, demand_of_any(context, request))
-        except Refused:
-            context.model.configs.refuse(TOPIC, version)
-            raise
-        context.model.configs.acknowledge(TOPIC, version, self._replicas.metadata_offset)
+        if self._rng.random() < 0.3:  # as old tools do
+            values = [alter.AlterableConfig(name=k, value=v) for k, v in configs.items()]
+            resource = alter.AlterConfigsResource(ResourceType.TOPIC, TOPIC, values)
+            request = alter.AlterConfigsRequest(resources=[resource])
+        earlier = context.model.configs.versions_of(TOPIC)
+        await self._configs.change(configs, request, demand_of_any(context, request))
+        context.model.configs.replace(earlier, self._replicas.metadata_offset)
 
     async def _add_partition(self) -> None:
         count = min(self._partitions.acknowledged + 1, PARTITIONS_MAX)
         topic = CreatePartitionsTopic(name=TOPIC, count=count, assignments=None)
         request = CreatePartitionsRequest(topics=[topic], timeout_ms=5000)
-        await self._partitions.change(count, demand_of_any(self._context, request))
+        await self._partitions.change(count, request, demand_of_any(self._context, request))
 
     async def _reassign(self) -> None:
         node_ids = [node.id for node in self._context.cluster.nodes]
         replicas = self._rng.sample(node_ids, min(REPLICAS, len(node_ids)))
         await demand_of_any(self._context, request_for.reassign(TOPIC, {0: replicas}))
+        if self._rng.random() < CANCELLED_SHARE:
+            await demand_of_any(self._context, request_for.reassign(TOPIC, {0: None}))
 
     async def _elect(self) -> None:
         await demand_of_any(self._context, ElectLeadersRequest(topic_partitions=None))
@@ -175,6 +192,39 @@ class Topics:
         offset = response.topics[0].partitions[0].offset  # a deposed leader may find none
         if offset > wanted.offset and wanted in history.owed_by(leader.host):
             raise Violation(f"the search for the time of {wanted} finds offset {offset}")
+
+    async def _look_up_latest_time(self) -> None:
+        """Check that no committed record is later than the leader's highest timestamp."""
+        history = self._replicas.history_of((TOPIC, 0))
+        needed = set(history.needed)
+        async with self._context.leader((TOPIC, 0)) as leader:
+            response = await demand(leader, request_for.list_offset(TOPIC, MAX_TIMESTAMP), 7)
+        self._replicas.look()
+        found = response.topics[0].partitions[0]  # a deposed leader, or one with a gap, finds none
+        for record in needed & history.owed_by(leader.host) if found.offset >= 0 else ():
+            if record.timestamp > found.timestamp and record.epoch <= found.leader_epoch:
+                raise Violation(f"the highest timestamp is {found.timestamp}, in spite of {record}")
+
+    async def _use_old_format(self) -> None:
+        """Write a record as a client of Kafka 0.10 does, and check what such a client reads."""
+        now_ms = BEGAN_MS + int(self._context.cluster.world.now_s * 1000)
+        sent = OldRecord(0, now_ms, b"old", b"%d" % now_ms)
+        batch = self._rng.choice((old_set(1, [sent]), wrapped(1, Codec.GZIP, [sent])))
+        async with self._context.leader((TOPIC, 0)) as leader:
+            response = await demand(leader, request_for.produce(TOPIC, batch), 2)
+            offset = response.responses[0].partition_responses[0].base_offset
+            response = await demand(leader, request_for.fetch(TOPIC, offset), 3)
+        history = self._replicas.history_of((TOPIC, 0))
+        known = {
+            (x.offset, x.key, x.value) for x in history.ever_committed | history.ever_destroyed
+        }
+        if (offset, sent.key, sent.value) not in known:
+            raise Violation(f"{history.name} has acknowledged {offset}, which is not committed")
+        served = response.responses[0].partitions[0].records or memoryview(b"")
+        for header, view in any_format.batches(served, check_crc=True, partial_tail=True):
+            for each in any_format.records(view, header):
+                if header.magic != 1 or (each.offset, each.key, each.value) not in known:
+                    raise Violation(f"an old client gets {each} in format {header.magic}")
 
     async def contradiction(self, client: Cluster, node: Node) -> str:
         """Describe what a broker says wrongly of the topics, or return "". Raises ClientError."""
