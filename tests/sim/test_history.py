@@ -85,6 +85,44 @@ def test_a_superseded_record_is_needed_until_its_topic_switches_to_compaction(po
         history.check()
 
 
+@pytest.mark.parametrize(("epoch", "kept_to"), [(0, 1), (1, 2)], ids=["diverged", "equal"])
+def test_the_successor_of_an_emptied_leader_loses_the_records_from_where_it_diverges(
+    epoch, kept_to
+):
+    history, successor, leader = with_two_records()
+    leader.is_emptied = leader.is_suspect = True
+    first, second = sorted(history.needed, key=lambda each: each.offset)
+    successor.files.records = {first, second if epoch == second.epoch else replace(second, epoch=0)}
+    elect(history, successor, end_offset=2)
+    assert (history.end_offset, len(history.needed)) == (kept_to, kept_to)
+
+
+@pytest.mark.parametrize("end_offset", [0, 1])
+def test_a_short_replica_may_lead_only_if_it_ends_in_the_gap_at_its_leaders_end(end_offset):
+    history, successor, _ = with_two_records()
+    history.end_gaps.add(range(1, 2))
+    with nullcontext() if end_offset else pytest.raises(Violation, match="2 were committed"):
+        elect(history, successor, end_offset)
+    assert history.end_offset == (1 if end_offset else 2)
+
+
+def with_two_records():
+    """Return a history in which only node 2 is eligible, and the replicas of nodes 1 and 2."""
+    history = lose_record(1, [TWO, COMMIT], failed=1)
+    history.elections.note_state(replace(partition_state(1), partition_epoch=9, isr=[2]))
+    successor, leader, _ = history.replicas.values()
+    successor.has_lost_end = successor.is_suspect = False
+    leader.files.records = {Record(each, each, None, None, 0) for each in (0, 1)}
+    history.commit(leader, end_offset=2)
+    return history, successor, leader
+
+
+def elect(history, replica, end_offset):
+    partition = replica.partition
+    partition.leader_epoch, partition.epoch_start = 9, end_offset
+    history.elections._check_election(replica, partition)
+
+
 def lose_record(min_isr: int, steps: list[dict[str, list[int]] | None], failed: int) -> History:
     """Take the steps, crash `failed` replicas, and elect node 1 with an empty log."""
     nodes = SimCluster(World(1), 3, lambda _: {}).nodes

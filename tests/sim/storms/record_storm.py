@@ -171,6 +171,7 @@ class RecordStorm(Storm):
             "a deleted topic is not listed",
             "a new topic is empty",
             "an idle cluster is quiet",
+            "with flush.messages=1, a roll follows the sync of all records",
             "removal: recovery truncates at an invalid batch",
         )
         if self.nodes > 1:

@@ -84,11 +84,18 @@ class Groups:
 
     async def _delete_offset(self) -> None:
         request = request_for.delete_offsets(GROUP, {TOPIC: [0]})
-        await self._set(None, request)
+        await self._remove(request)
 
     async def _delete(self) -> None:
         request = DeleteGroupsRequest(groups_names=[GROUP])
+        await self._remove(request)
+
+    async def _remove(self, request: Any) -> None:
+        """Delete an offset, which is first set if there is none, and check that it is gone."""
+        if self._offset.acknowledged is None:
+            await self._reset()
         await self._set(None, request)
+        await self._read()
 
     async def _read(self) -> None:
         async with self._context.client() as client:
