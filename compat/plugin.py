@@ -69,6 +69,8 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "ci: `-m ci` is an older spelling of `-m 'not full'`")
     config.addinivalue_line("markers", "item(*numbers): its entries in reports/items.py")
     config.addinivalue_line("markers", "client(name): the stock client that it uses")
+    config.addinivalue_line("markers", "shows(*terms): the APIs, fields or errors it relies on")
+    config.addinivalue_line("markers", "marked(*marks): its marks from marks.py")
     config.addinivalue_line("markers", "java: needs Java and Maven")
     config.addinivalue_line("markers", "own_broker: starts one itself, whichever is judged")
     config.addinivalue_line("markers", "restarts: stops the broker and starts it again")

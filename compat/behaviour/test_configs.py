@@ -151,6 +151,7 @@ def test_describing_the_configs_of_an_unknown_topic_is_an_error(
 
 
 @pytest.mark.item(27)
+@pytest.mark.shows("DescribeConfigs.value")
 def test_set_delete_append_and_subtract_change_a_topic_config(raw: RawClient, topic: str) -> None:
     def value(key: str) -> str | None:
         return one(raw, topic, key).value

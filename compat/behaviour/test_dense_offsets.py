@@ -58,6 +58,7 @@ def test_each_batch_begins_where_the_last_one_ended(
     assert after.high_watermark == end
 
 
+@pytest.mark.shows("Produce.MESSAGE_TOO_LARGE")
 def test_a_refused_batch_consumes_no_offset(raw: RawClient, unique: Callable[[str], str]) -> None:
     topic = unique("refused")
     make_topic(raw, topic, max_message_bytes="1000")

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from kbroker.compat.fixtures import NewBroker
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(5)]
+pytestmark = [pytest.mark.item(5), pytest.mark.shows("Produce.base_offset")]
 
 
 @pytest.fixture

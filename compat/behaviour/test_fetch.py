@@ -64,6 +64,7 @@ def test_an_offset_inside_a_batch_gives_the_whole_batch(
 
 
 @pytest.mark.item(12)
+@pytest.mark.shows("Fetch.max_bytes")
 def test_the_first_batch_is_returned_even_if_it_exceeds_the_byte_limits(
     raw: RawClient, five: tuple[str, bytes]
 ) -> None:
@@ -79,6 +80,7 @@ def test_the_first_batch_is_returned_even_if_it_exceeds_the_byte_limits(
 
 
 @pytest.mark.item(12)
+@pytest.mark.shows("Fetch.max_bytes")
 def test_partition_max_bytes_limits_the_batches_returned(
     raw: RawClient, five: tuple[str, bytes]
 ) -> None:
@@ -88,6 +90,7 @@ def test_partition_max_bytes_limits_the_batches_returned(
 
 
 @pytest.mark.item(12)
+@pytest.mark.shows("Fetch.max_bytes")
 def test_only_the_first_partition_of_a_fetch_may_exceed_max_bytes(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:

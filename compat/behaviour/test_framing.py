@@ -19,6 +19,7 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.differential.scenario_runner import askable
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
+from kbroker.compat.marks import Unsent
 from kbroker.compat.raw import ConnectionClosed, RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
@@ -60,6 +61,7 @@ UNSUPPORTED = [
 @pytest.mark.parametrize(
     ("key", "version"), [one for one in UNSUPPORTED if not apache.chosen().has_api(*one)]
 )
+@pytest.mark.marked(Unsent.FRAME)
 def test_an_unsupported_api_or_version_closes_the_connection(
     broker: Broker, key: int, version: int
 ) -> None:
@@ -85,6 +87,7 @@ def test_an_unsupported_api_or_version_closes_the_connection(
     ],
     ids=lambda data: data[:8].hex(),
 )
+@pytest.mark.marked(Unsent.FRAME)
 def test_a_malformed_frame_closes_the_connection(broker: Broker, data: bytes) -> None:
     with RawClient(broker.host, broker.port) as raw:
         raw.send_bytes(data)

@@ -10,6 +10,7 @@ import pytest
 from kbroker.compat import apache
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
+from kbroker.compat.marks import Harmless
 from kbroker.compat.served import Prefer
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ErrorCode
@@ -39,6 +40,8 @@ LEVELS = RELEASE.metadata_level_names
 
 @pytest.mark.item(3)
 @pytest.mark.parametrize("version", range(LATEST + 1))
+@pytest.mark.marked(Harmless.OTHER_VERSIONS)
+@pytest.mark.shows("ApiVersions.api_keys", "ApiVersions.min_version", "ApiVersions.max_version")
 def test_api_versions_lists_kafkas_version_ranges(raw: RawClient, version: int) -> None:
     response = raw.ask(NAMED, version, ApiVersionsResponse)
     assert_none(response.error_code)
@@ -67,6 +70,7 @@ def test_api_versions_lists_the_features_of_a_fresh_cluster(raw: RawClient) -> N
     assert response.finalized_features_epoch >= 0
 
 
+@pytest.mark.marked(Harmless.OTHER_ENTRIES)
 def test_an_unsupported_api_versions_version_gets_a_version_0_error_response(
     raw: RawClient,
 ) -> None:

@@ -29,6 +29,7 @@ pytestmark = [pytest.mark.item(8)]
 
 
 @pytest.mark.parametrize("codec", list(Codec))
+@pytest.mark.shows("Produce.log_append_time_ms", "Fetch.timestamp", "Fetch.attributes")
 def test_log_append_time_is_returned_to_the_producer_and_stored(
     raw: RawClient, unique: Callable[[str], str], codec: Codec, clock_skew_ms: int
 ) -> None:
@@ -71,6 +72,7 @@ def test_create_time_is_kept(raw: RawClient, unique: Callable[[str], str]) -> No
         ("snappy", Codec.SNAPPY, Codec.SNAPPY),
     ],
 )
+@pytest.mark.shows("Fetch.codec")
 def test_a_batch_is_stored_with_the_topics_compression_type(
     raw: RawClient, unique: Callable[[str], str], topic_codec: str, sent: Codec, stored: Codec
 ) -> None:

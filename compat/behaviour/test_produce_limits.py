@@ -26,6 +26,7 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
+from kbroker.compat.marks import Newer, Unsent
 from kbroker.compat.raw import ConnectionClosed, RawClient
 from kbroker.storage.record.batch import batch_crc
 from kbroker.storage.record.compression import Codec
@@ -101,6 +102,7 @@ def test_a_corrupt_batch_does_not_fail_another_partition_in_the_request(
         pytest.param(b"\xc8\x01", (ErrorCode.INVALID_RECORD,), id="beyond the batch"),
     ],
 )
+@pytest.mark.marked(Unsent.BATCH)
 def test_a_record_with_an_impossible_length_fails_only_its_own_partition(
     raw: RawClient,
     unique: Callable[[str], str],
@@ -139,6 +141,7 @@ def test_a_wrong_crc_returns_corrupt_message(raw: RawClient, topic: str) -> None
 
 
 @pytest.mark.parametrize("magic", [0, 1, 3])
+@pytest.mark.marked(Unsent.BATCH)
 def test_a_batch_with_a_magic_other_than_2_is_refused(
     raw: RawClient, topic: str, magic: int
 ) -> None:
@@ -149,6 +152,7 @@ def test_a_batch_with_a_magic_other_than_2_is_refused(
     assert_error(answer.error_code, expected)
 
 
+@pytest.mark.marked(Unsent.BATCH)
 def test_two_batches_for_a_partition_are_refused(raw: RawClient, topic: str) -> None:
     answer = produce(raw, topic, batch(b"one") + batch(b"two"))
     assert_error(answer.error_code, ErrorCode.INVALID_RECORD)
@@ -187,11 +191,13 @@ def test_acks_must_be_0_1_or_all(raw: RawClient, topic: str, acks: int) -> None:
     assert_error(answer.error_code, ErrorCode.INVALID_REQUIRED_ACKS)
 
 
+@pytest.mark.shows("Produce.acks")
 def test_a_produce_with_acks_0_is_appended_without_a_response(raw: RawClient, topic: str) -> None:
     raw.send(request_for.produce(topic, batch(b"v"), acks=0), PRODUCE_VERSION)
     assert produce(raw, topic, batch(b"v"), acks=1).base_offset == 1
 
 
+@pytest.mark.shows("Produce.acks")
 def test_an_error_with_acks_0_closes_the_connection(broker: Broker, topic: str) -> None:
     with RawClient(broker.host, broker.port) as raw:
         damaged = bytearray(batch(b"value"))
@@ -226,6 +232,7 @@ def test_produce_addresses_topics_by_id_since_version_13(
     assert_error(answer.partition_responses[0].error_code, ErrorCode.UNKNOWN_TOPIC_ID)
 
 
+@pytest.mark.marked(Newer.CAPPED_MIN_ISR)
 def test_acks_all_succeeds_when_min_isr_exceeds_the_replication_factor(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:

@@ -39,7 +39,10 @@ if TYPE_CHECKING:
     from kbroker.compat.raw import RawClient
     from kbroker.wire.messages.fetch import PartitionData
 
-pytestmark = [pytest.mark.item(17)]
+pytestmark = [
+    pytest.mark.item(17),
+    pytest.mark.shows("Fetch.aborted_transactions", "Fetch.last_stable_offset"),
+]
 
 MAX_TIMESTAMP = -3
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.compat.marks import Unsent
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.storage.record.builder import encode_batch
@@ -65,12 +66,14 @@ def produce(broker: Broker, topic: str, second: bytes, codec: Codec) -> str:
 
 
 @pytest.mark.parametrize("codec", [Codec.NONE, Codec.GZIP])
+@pytest.mark.marked(Unsent.BATCH)
 def test_a_batch_with_a_broken_record_is_refused(broker: Broker, topic: str, codec: Codec) -> None:
     assert produce(broker, topic, record(1), codec) == "NONE"
     errors = {name: produce(broker, topic, second, codec) for name, second in BROKEN.items()}
     assert errors == dict.fromkeys(BROKEN, "INVALID_RECORD")
 
 
+@pytest.mark.marked(Unsent.BATCH)
 def test_a_compressed_batch_with_wrong_offset_deltas_is_refused(broker: Broker, topic: str) -> None:
     # Apache Kafka fails on it; see docs/differences.md.
     assert produce(broker, topic, record(7), Codec.GZIP) in (

@@ -27,6 +27,7 @@ from kbroker.compat.behaviour.transactions import (
 )
 from kbroker.compat.kit.producers import BUMPING_END_VERSION
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.marks import Newer
 from kbroker.compat.served import NotServed, Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
@@ -237,6 +238,7 @@ def test_a_producer_id_that_does_not_match_the_transactional_id_is_refused(
 
 
 @pytest.mark.parametrize("version", range(3, 12))
+@pytest.mark.marked(Newer.VERIFICATION)
 def test_a_produce_to_a_partition_not_added_to_the_transaction_is_refused(
     raw: RawClient, new_producer: NewProducer, topic: str, version: int
 ) -> None:

@@ -156,6 +156,7 @@ def test_partitions_and_replication_factor_of_minus_one_use_the_broker_defaults(
     assert_none(one.error_code)
 
 
+@pytest.mark.shows("CreateTopics.validate_only")
 def test_validate_only_creates_nothing(raw: RawClient, unique: Callable[[str], str]) -> None:
     name = unique("validated")
     (one,) = create(raw, new_topic(name, 4, 1), validate_only=True).values()

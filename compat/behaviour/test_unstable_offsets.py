@@ -10,6 +10,7 @@ from kbroker.compat.behaviour.groups import commit
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, make_topic
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.marks import Newer
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import (
@@ -159,6 +160,7 @@ def test_every_txn_offset_commit_version_commits_the_offset(
     comes_to(lambda: positions(raw, group, topic), [(0, 9), (0, -1)])
 
 
+@pytest.mark.marked(Newer.VERIFICATION)
 def test_an_offset_commit_for_a_group_not_added_to_the_transaction_is_refused(
     raw: RawClient, new_producer: NewProducer, group: str, topic: tuple[str, bytes]
 ) -> None:

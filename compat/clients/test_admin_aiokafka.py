@@ -35,6 +35,7 @@ def run(broker: Broker, work: Callable[[Any], Awaitable[None]]) -> None:
     asyncio.run(with_client())
 
 
+@pytest.mark.shows("CreateTopics", "DeleteTopics", "Metadata")
 def test_aiokafka_creates_describes_and_deletes_topics(
     broker: Broker, unique: Callable[[str], str]
 ) -> None:
@@ -64,6 +65,7 @@ def test_aiokafka_creates_describes_and_deletes_topics(
     run(broker, work)
 
 
+@pytest.mark.shows("DescribeConfigs")
 def test_aiokafka_describes_topic_configs(broker: Broker, new_topic: Callable[..., str]) -> None:
     from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 
@@ -80,6 +82,7 @@ def test_aiokafka_describes_topic_configs(broker: Broker, new_topic: Callable[..
     run(broker, work)
 
 
+@pytest.mark.shows("DescribeCluster", "Metadata")
 def test_aiokafka_describes_the_cluster(broker: Broker) -> None:
     async def work(admin: Any) -> None:
         cluster = await admin.describe_cluster()
@@ -89,6 +92,7 @@ def test_aiokafka_describes_the_cluster(broker: Broker) -> None:
     run(broker, work)
 
 
+@pytest.mark.shows("ListGroups", "DescribeGroups")
 def test_aiokafka_lists_and_describes_groups(
     broker: Broker,
     clients: dict[str, StockClient],

@@ -9,6 +9,7 @@ import pytest
 from kbroker.compat import login
 from kbroker.compat.clients.records import Position
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.marks import Newer
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -28,6 +29,7 @@ def admin(broker: Broker) -> Iterator[Any]:
     client.close()
 
 
+@pytest.mark.shows("CreateTopics", "DeleteTopics", "Metadata")
 def test_kafka_python_creates_describes_and_deletes_topics(
     admin: Any, unique: Callable[[str], str]
 ) -> None:
@@ -69,6 +71,7 @@ def test_invalid_admin_requests_raise_kafkas_errors(
         admin.delete_topics([unique("absent")])
 
 
+@pytest.mark.shows("CreatePartitions")
 def test_kafka_python_adds_partitions_to_a_topic(admin: Any, new_topic: Callable[..., str]) -> None:
     from kafka import errors
 
@@ -82,6 +85,7 @@ def test_kafka_python_adds_partitions_to_a_topic(admin: Any, new_topic: Callable
         admin.create_partitions({topic: 4})
 
 
+@pytest.mark.shows("IncrementalAlterConfigs", "DescribeConfigs", "DescribeConfigs.value")
 def test_alters_configs_incrementally(admin: Any, new_topic: Callable[..., str]) -> None:
     from kafka.admin import ConfigResource, ConfigResourceType
 
@@ -111,6 +115,8 @@ def test_alters_configs_incrementally(admin: Any, new_topic: Callable[..., str])
     comes_to(modified, {"cleanup.policy": "compact", "max.message.bytes": "5000"})
 
 
+@pytest.mark.shows("DescribeCluster", "Metadata")
+@pytest.mark.marked(Newer.ENDPOINT_TYPES)
 def test_kafka_python_describes_the_cluster(admin: Any, broker: Broker) -> None:
     cluster = admin.describe_cluster()
     assert cluster["cluster_id"]
@@ -118,6 +124,7 @@ def test_kafka_python_describes_the_cluster(admin: Any, broker: Broker) -> None:
     assert cluster["controller_id"] == cluster["brokers"][0]["broker_id"]
 
 
+@pytest.mark.shows("ListGroups", "DescribeGroups", "DeleteGroups")
 def test_kafka_python_lists_describes_and_deletes_groups(
     admin: Any,
     broker: Broker,
@@ -146,6 +153,7 @@ def test_kafka_python_lists_describes_and_deletes_groups(
     assert not is_listed  # a failure must not print other people's groups
 
 
+@pytest.mark.shows("ListOffsets")
 def test_kafka_python_lists_earliest_latest_and_max_timestamp_offsets(
     admin: Any,
     broker: Broker,

@@ -48,6 +48,7 @@ def partitions_of(admin: AdminClient, topic: str) -> int:
     return len(admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions)
 
 
+@pytest.mark.shows("CreateTopics", "DeleteTopics", "Metadata")
 def test_librdkafka_creates_describes_and_deletes_topics(
     admin: AdminClient, unique: Callable[[str], str]
 ) -> None:
@@ -67,6 +68,7 @@ def test_librdkafka_creates_describes_and_deletes_topics(
     assert error_name(absent) == "UNKNOWN_TOPIC_OR_PART"
 
 
+@pytest.mark.shows("CreateTopics.validate_only")
 def test_validate_only_creates_no_topic(admin: AdminClient, unique: Callable[[str], str]) -> None:
     topic = unique("topic")
     (checked,) = admin.create_topics([NewTopic(topic, 3, 1)], validate_only=True).values()
@@ -75,6 +77,7 @@ def test_validate_only_creates_no_topic(admin: AdminClient, unique: Callable[[st
     assert not is_listed  # a failure must not print other people's topics
 
 
+@pytest.mark.shows("CreatePartitions")
 def test_librdkafka_adds_partitions_to_a_topic(
     admin: AdminClient, new_topic: Callable[..., str]
 ) -> None:
@@ -86,6 +89,7 @@ def test_librdkafka_adds_partitions_to_a_topic(
     assert error_name(shrunk) == "INVALID_PARTITIONS"
 
 
+@pytest.mark.shows("IncrementalAlterConfigs", "DescribeConfigs", "DescribeConfigs.value")
 def test_alters_configs_incrementally(admin: AdminClient, new_topic: Callable[..., str]) -> None:
     topic = new_topic(1, retention_ms="1000")
 
@@ -112,12 +116,14 @@ def test_alters_configs_incrementally(admin: AdminClient, new_topic: Callable[..
     assert alter("retention.ms", "soon", AlterConfigOpType.SET) == "INVALID_CONFIG"
 
 
+@pytest.mark.shows("DescribeCluster", "Metadata")
 def test_librdkafka_describes_the_cluster(admin: AdminClient, broker: Broker) -> None:
     cluster = admin.describe_cluster(request_timeout=TIMEOUT_S).result(TIMEOUT_S)
     assert cluster.cluster_id
     assert [(node.host, node.port) for node in cluster.nodes] == [(broker.host, broker.port)]
 
 
+@pytest.mark.shows("ListGroups", "DescribeGroups", "DeleteGroups")
 def test_librdkafka_lists_describes_and_deletes_groups(
     admin: AdminClient,
     broker: Broker,
@@ -146,6 +152,7 @@ def test_librdkafka_lists_describes_and_deletes_groups(
     assert error_name(gone) == "GROUP_ID_NOT_FOUND"
 
 
+@pytest.mark.shows("ListOffsets")
 def test_librdkafka_lists_offsets_by_special_value_and_by_timestamp(
     admin: AdminClient,
     broker: Broker,

@@ -14,6 +14,8 @@ if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
     from kbroker.compat.clients.records import StockClient
 
+pytestmark = [pytest.mark.shows("Produce", "Fetch")]
+
 
 PARTITIONS = 3
 
@@ -65,6 +67,7 @@ def test_a_record_just_under_the_size_limit_is_produced_and_consumed(
 
 
 @pytest.mark.finds("write-abandoned", because="the record is meant to be refused")
+@pytest.mark.shows("Produce.MESSAGE_TOO_LARGE")
 def test_a_record_over_the_topics_limit_is_refused(
     broker: Broker, client: StockClient, new_topic: Callable[..., str]
 ) -> None:
@@ -76,6 +79,7 @@ def test_a_record_over_the_topics_limit_is_refused(
 
 
 @pytest.mark.parametrize("codec", CODECS[1:])
+@pytest.mark.shows("Fetch.codec")
 def test_the_topics_codec_wins_over_the_producers(
     broker: Broker,
     clients: dict[str, StockClient],

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from kbroker.compat.clients.records import StockClient
     from kbroker.compat.fixtures import NewBroker
 
+pytestmark = [pytest.mark.shows("OffsetCommit", "OffsetFetch", "OffsetFetch.metadata")]
+
 
 def assert_committed(position: Position, found: Position | None) -> None:
     """Assert that a client read back the position that another client committed."""

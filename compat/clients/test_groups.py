@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 
     NewMember = Callable[..., Member]
 
+pytestmark = [pytest.mark.shows("JoinGroup", "SyncGroup", "Heartbeat", "Fetch")]
+
 PARTITIONS = 6
 RECORDS = 600
 
@@ -161,6 +163,9 @@ def test_clients_of_all_kinds_share_a_group(
         pytest.param("java"),
     ],
 )
+@pytest.mark.shows(
+    "JoinGroup.MEMBER_ID_REQUIRED", "JoinGroup.FENCED_INSTANCE_ID", "Heartbeat.FENCED_INSTANCE_ID"
+)
 def test_a_static_member_that_restarts_within_its_session_causes_no_rebalance(
     broker: Broker,
     new_member: NewMember,
@@ -197,6 +202,9 @@ def test_a_static_member_that_restarts_within_its_session_causes_no_rebalance(
 
 
 @pytest.mark.parametrize("client", ["java", "librdkafka"])
+@pytest.mark.shows(
+    "JoinGroup.MEMBER_ID_REQUIRED", "JoinGroup.FENCED_INSTANCE_ID", "Heartbeat.FENCED_INSTANCE_ID"
+)
 def test_a_second_holder_of_an_instance_id_fences_the_first(
     broker: Broker,
     new_member: NewMember,

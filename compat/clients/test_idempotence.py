@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from kbroker.compat.clients.records import StockClient
     from kbroker.compat.fixtures import NewBroker
 
+pytestmark = [pytest.mark.shows("Produce")]
+
 SENT_S = 8.0  # how long the producers send
 RATE = 500  # records a second
 TIMEOUT_S = 120.0

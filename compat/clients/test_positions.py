@@ -14,6 +14,8 @@ if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
     from kbroker.compat.clients.records import StockClient
 
+pytestmark = [pytest.mark.shows("Fetch")]
+
 
 @pytest.fixture(scope="module")
 def stamped(
@@ -41,6 +43,7 @@ def test_a_client_can_seek_into_the_middle_of_a_batch(
     assert [one.record for one in found] == records[offset : offset + 10]
 
 
+@pytest.mark.shows("ListOffsets", "ListOffsets.offset")
 def test_a_client_finds_the_first_record_at_or_after_a_timestamp(
     broker: Broker, client: StockClient, stamped: tuple[str, list[Record]]
 ) -> None:
@@ -59,6 +62,7 @@ def test_a_client_finds_the_first_record_at_or_after_a_timestamp(
     assert found == asked
 
 
+@pytest.mark.shows("ListOffsets", "ListOffsets.offset")
 def test_a_client_finds_the_earliest_and_latest_offsets(
     broker: Broker,
     client: StockClient,
@@ -71,6 +75,7 @@ def test_a_client_finds_the_earliest_and_latest_offsets(
 
 
 @pytest.mark.parametrize("codec", ["none", "zstd"])
+@pytest.mark.shows("Produce.log_append_time_ms", "Fetch.timestamp", "Fetch.attributes")
 def test_log_append_time_replaces_the_producers_timestamps(
     broker: Broker,
     client: StockClient,

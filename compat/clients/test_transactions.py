@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 pytestmark = [
     pytest.mark.item(17, 19),
     pytest.mark.usefixtures("transactions"),
+    pytest.mark.shows("Fetch", "Fetch.aborted_transactions", "Fetch.last_stable_offset"),
 ]
 
 TIMEOUT_S = 60.0

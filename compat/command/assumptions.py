@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.common.releases.release import find_release
 from kbroker.compat import login
+from kbroker.compat.reports.circumstances import DENIALS, errors_met
 from kbroker.compat.reports.results import Check, Field, Outcome
 from kbroker.config.topic import group_keys, topic_keys
 
@@ -32,9 +33,6 @@ DISPOSABLE = "needs --disposable"
 ONE_BROKER = "assumes a cluster of one broker"
 AUTO_CREATION = "auto.create.topics.enable"
 PROTOCOLS = "group.coordinator.rebalance.protocols"
-UNAUTHORIZED = re.compile(
-    r"\w+_AUTHORIZATION_FAILED|\w+AuthorizationFailed|\berror_code=(29|30|31|53)\b"
-)
 
 # The guard stops the heart of these, and what remains would mean nothing.
 CHANGING = (
@@ -63,7 +61,7 @@ SEE_OTHER_BROKERS = (
 # error of all. A behaviour test retries, and so can tell the two apart.
 VERIFIED = ("Produce", "TxnOffsetCommit")
 UNVERIFIED_CODES = {"INVALID_TXN_STATE", "TRANSACTION_ABORTABLE"}
-MISROUTED = re.compile(r"NOT_COORDINATOR|NOT_LEADER_OR_FOLLOWER")
+MISROUTED = {"NOT_COORDINATOR", "NOT_LEADER_OR_FOLLOWER"}
 SEE_THE_SHARE_TOPIC = r"^metadata\.by_name/Metadata .*__share_grou"
 SEE_THE_NODE_ID = r"/DescribeConfigs .*resource (4|8) "
 # TLS cannot close half a connection, and a certificate need not name the host's IP addresses.
@@ -142,10 +140,9 @@ class Doubts:
         for one in check.differences:
             name = check.id if "/test_" in check.id else _step_name(check.id, one.step)
             found = next((d.reason for d in self._doubts if re.search(d.pattern, name)), "")
-            # A failure's `actual` is the last response before it.
-            said = [f.actual for f in one.fields], one.failure and one.actual, one.failure
-            if refusal := UNAUTHORIZED.search(str(said)):
-                found = found or (f"the login lacks rights: {refusal[0]}" if self.has_acls else "")
+            errors = errors_met(one)
+            if self.has_acls and errors & DENIALS:
+                found = found or f"the login lacks rights: {min(errors & DENIALS)}"
             if one.fields and all(
                 f.path == "throttle_time_ms" and not f.expected for f in one.fields
             ):
@@ -159,7 +156,7 @@ class Doubts:
                 {str(f.expected), str(f.actual)} == UNVERIFIED_CODES for f in one.fields
             ):
                 found = found or "on Kafka, a concurrent request can decide between these errors"
-            if len(self._node_ids) > 1 and MISROUTED.search(one.failure):
+            if len(self._node_ids) > 1 and one.failure and errors & MISROUTED:
                 found = found or ONE_BROKER
             if found:
                 reason = found

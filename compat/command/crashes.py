@@ -114,6 +114,7 @@ class StartedRun:
             api=last.api,
             version=last.version,
             request=last.request,
+            marks=last.marks,
             failure=failure,
             place=BROKER_FAILS,
         )

@@ -6,13 +6,15 @@ versions predates nothing.
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from kbroker.common.releases.release import RELEASES
+from kbroker.compat.differential.config_requests import CLIENT_METRICS
 from kbroker.compat.differential.peer import names_version
 from kbroker.compat.differential.run import KEYS, by_name, paired
+from kbroker.compat.marks import Newer
+from kbroker.compat.reports.circumstances import error_codes, errors_met, leaves
 from kbroker.compat.reports.results import ORDER, Outcome
 from kbroker.config.topic import topic_keys
 
@@ -29,34 +31,19 @@ if TYPE_CHECKING:
 
 SLIGHT = ("error_message", ORDER)  # the ends of paths
 # The other topic configs of the oldest recording are as old as record format 2.
-LATER_CONFIGS = re.compile(r"^(local|remote|max\.compaction)\.|level|before|after|downconversion")
-# Rules that Kafka added without a version of their own, before its oldest recording. Each has an
-# API version that only brokers with the rule serve, and a pattern for
-# "CHECK: STEP = EXPECTED -> ACTUAL".
-RULES = {
-    "the verification of transactional writes (KIP-890)": (
-        ("TxnOffsetCommit", 4),
-        r"not_added_to_the_transaction|/(Produce|TxnOffsetCommit)/.* not added"
-        r"|/TxnOffsetCommit/.* = .*INVALID_PRODUCER_ID_MAPPING.* -> "
-        r"|^transactions\.records/.* first = \[-1\]",  # which repeats the batch before it
-    ),
-    "capping min.insync.replicas at the replication factor (KIP-966)": (
-        ("Produce", 10),
-        r"min_isr_exceeds.* -> .*NOT_ENOUGH_REPLICAS",
-    ),
-    "the refusal of unknown special timestamps": (
-        ("ListOffsets", 9),
-        r"(/ListOffsets/|list_offsets/).* = .*UNSUPPORTED_VERSION.* -> ",
-    ),
-    "the configs of client metrics (KIP-714)": (
-        ("ListConfigResources", 0),
-        r"Configs/v\d+: v\d+ (resource )?16 ",
-    ),
-    "endpoint types (KIP-919), which kafka-python expects": (
-        ("DescribeCluster", 1),
-        r"kafka_python_describes_the_cluster: KeyError",
-    ),
+LATER_CONFIGS = """compression.gzip.level compression.lz4.level compression.zstd.level
+    local.retention.bytes local.retention.ms max.compaction.lag.ms message.timestamp.after.max.ms
+    message.timestamp.before.max.ms remote.log.copy.disable remote.log.delete.on.disable
+    remote.storage.enable"""
+# For each rule, an API version that only brokers with the rule serve.
+SINCE = {
+    Newer.VERIFICATION: ("TxnOffsetCommit", 4),
+    Newer.CAPPED_MIN_ISR: ("Produce", 10),
+    Newer.SPECIAL_TIMESTAMPS: ("ListOffsets", 9),
+    Newer.CLIENT_METRICS: ("ListConfigResources", 0),
+    Newer.ENDPOINT_TYPES: ("DescribeCluster", 1),
 }
+UNVERIFIED = {("INVALID_TXN_STATE", "NONE"), ("TRANSACTION_ABORTABLE", "NONE")}
 
 
 def earlier_releases(reference: Release, served: Served) -> list[Release]:
@@ -97,11 +84,11 @@ class Novelties:
     """The rules and topic configs that are newer than one broker."""
 
     def __init__(self, reference: Release, target: Target) -> None:
-        self._rules = {
-            rule: pattern
-            for rule, ((api, version), pattern) in RULES.items()
+        self._rules = [
+            rule
+            for rule, (api, version) in SINCE.items()
             if target.served.get(KEYS[api], range(0)).stop <= version
-        }
+        ]
         is_older = bool(earlier_releases(reference, target.served))
         recorded_in_all = set(topic_keys(reference)).intersection(
             *map(topic_keys, RELEASES.values())
@@ -109,25 +96,46 @@ class Novelties:
         self._configs = [
             name
             for name, key in topic_keys(reference).items()
-            if is_older and (name not in recorded_in_all or LATER_CONFIGS.search(name))
+            if is_older and (name not in recorded_in_all or name in LATER_CONFIGS.split())
             if not any(one.name in target.settings for one in key.synonyms)
         ]
 
-    def explaining(self, check: Check, difference: Difference) -> str:
+    def explaining(self, _check: Check, difference: Difference) -> str:
         """Return the reason if the broker predates what a difference is about, or else ""."""
-        expected = [one.expected for one in difference.fields]
-        actual = [one.actual for one in difference.fields]
-        text = f"{check.id}: {difference.step or difference.place} = {expected} -> {actual}"
         if isinstance(difference.actual, str):  # no age explains a missing or unreadable response
             return ""
-        for rule, pattern in self._rules.items():
-            if re.search(pattern, text):
-                return f"the broker predates {rule}"
-        if "INVALID_CONFIG" in str(actual):
-            for name in self._configs:
-                if repr(name) in str(difference.request):
+        for rule in self._rules:
+            if _is_as_before(rule, difference):
+                return f"the broker predates {rule.value}"
+        if errors_met(difference) == {"INVALID_CONFIG"}:
+            for _, name in leaves(difference.request):
+                if name in self._configs:
                     return f"the broker lacks the config {name}"
         return ""
+
+
+def _is_as_before(rule: Newer, difference: Difference) -> bool:
+    """Return whether a difference is the one that Apache Kafka showed before it had the rule."""
+    wrong = (one for one in difference.fields if one.path.endswith("error_code"))
+    codes = {(one.expected, one.actual) for one in wrong} | {difference.codes} - {()}
+    expected = {pair[0] for pair in codes}
+    request, is_marked = list(leaves(difference.request)), rule in difference.marks
+    match rule:
+        case Newer.VERIFICATION if not is_marked:  # only the verification looks up the producer
+            is_commit = difference.api == "TxnOffsetCommit"
+            return is_commit and expected == {"INVALID_PRODUCER_ID_MAPPING"}
+        case Newer.VERIFICATION:  # the response to a repeated batch has a time
+            is_repeated = all(one.path.endswith(".log_append_time_ms") for one in difference.fields)
+            return codes <= UNVERIFIED if codes else is_repeated and not difference.failure
+        case Newer.CAPPED_MIN_ISR:
+            return is_marked and codes == {("NONE", "NOT_ENOUGH_REPLICAS")}
+        case Newer.SPECIAL_TIMESTAMPS:
+            return difference.api == "ListOffsets" and expected == {"UNSUPPORTED_VERSION"}
+        case Newer.CLIENT_METRICS:
+            kinds = {value for name, value in request if name == "resource_type"}
+            return kinds == {CLIENT_METRICS} and "NONE" not in error_codes(difference.actual)
+        case Newer.ENDPOINT_TYPES:
+            return is_marked and difference.raised == "KeyError"
 
 
 def as_recorded(

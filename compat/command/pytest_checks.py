@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
+from itertools import starmap
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kbroker.compat.kit.waiting import WaitTimeout
 from kbroker.compat.raw import RawClient
 from kbroker.compat.reports.areas import area_of_test
 from kbroker.compat.reports.circumstances import leaves
@@ -26,7 +29,7 @@ from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterator, Sequence
+    from collections.abc import Callable, Generator, Iterator
 
     from kbroker.compat.tree import Tree
 
@@ -41,6 +44,7 @@ PREPARATIONS = {"make_topic", "create_topic", "coordinate", "prepared"}
 # Baselines name a failed statement, and have a preferred version as a plain number.
 PREFERRED = re.compile(r"Prefer\((\d+)[^()]*\)")
 USUALLY_EMPTY = {"node_endpoints", "headers", "error_message", "throttle_time_ms"}
+EMPTY: tuple[object, ...] = (None, "", b"", [])
 TEXT_CHARACTERS_MAX = 2000
 
 
@@ -60,7 +64,7 @@ class Observer:
         self._check: Check | None = None
         self._compared: Field | None = None
         self._mismatches: tuple[str, ...] = ()
-        self._wrong: list[object] = []  # the first value that differs
+        self._pairs: list[tuple[object, object]] = []  # the expected and actual values that differ
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_logstart(self, nodeid: str) -> None:
@@ -72,11 +76,11 @@ class Observer:
         expected = _text(right) if op in ("==", "is") else f"{op} {_text(right)}"
         self._compared = Field("", expected, _text(left))
         self._mismatches = mismatches(right, left) if op == "==" else (OTHER_VALUES,)
-        self._wrong = [actual for _, actual in _unequal(right, left)][:1] if op == "==" else []
+        self._pairs = list(_unequal(right, left)) if op == "==" else []
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
-        self, call: pytest.CallInfo[None]
+        self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         report = yield
         check = self._check
@@ -94,6 +98,9 @@ class Observer:
             check.outcome, check.reason = Outcome.NOT_SUPPORTED, text.splitlines()[0]
         else:
             difference = self._difference(call.excinfo, is_setup=call.when == "setup")
+            if not difference.is_preparation:
+                shows, marks = (_declared(item, name) for name in ("shows", "marked"))
+                difference = replace(difference, shows=shows, marks=marks)
             check.differences.append(difference)
             if difference.is_preparation:
                 check.reason = f"a preparation failed: {difference.place}"
@@ -122,19 +129,45 @@ class Observer:
                 "actual": "no response" if response is None else tree_of(response, version),
             }
         compared = self._compared if failure.type is AssertionError else None
-        if compared and exchange:
+        pairs = self._pairs if compared else []
+        if isinstance(failure.value, WaitTimeout) and failure.value.compared:
+            pairs = list(_unequal(*failure.value.compared))
+        # Of several wrong codes, a missing error is the gravest.
+        codes = max(starmap(_codes, pairs), key=lambda one: (one[1:] == ("NONE",), one), default=())
+        if pairs and exchange and not codes:
             code = Path(own[-1].path).read_text("utf-8")
-            exchange["sources"] = _sources(self._wrong, exchange["actual"], code)
+            exchange["sources"] = _sources(pairs[0], exchange["actual"], code)
+        text = failure.exconly()[:TEXT_CHARACTERS_MAX]
+        if not (exchange or codes or compared) and (reported := _reported(failure.value, text)):
+            codes = "NONE", reported
         return Difference(
             step="",
             fields=(compared,) if compared else (),
             mismatches=self._mismatches if compared else (),
-            failure="\n".join([failure.exconly()[:TEXT_CHARACTERS_MAX], "", *calls]),
+            failure="\n".join([text, "", *calls]),
             place=f"{failure.typename} {place}",
+            codes=codes,
+            raised=failure.typename,
+            function=next((e.name for e in own[::-1] if Path(e.path).name != "waiting.py"), ""),
             is_preparation=is_preparation,
             before=History(_history()).before(exchange.get("request")),
             **exchange,
         )
+
+
+def _declared(item: pytest.Item, marker: str) -> frozenset[Any]:
+    return frozenset(one for mark in item.iter_markers(marker) for one in mark.args)
+
+
+def _reported(error: BaseException, text: str) -> str:
+    """Return the error code that a stock client reports, or "". Some run in other processes."""
+    number = None if isinstance(error, OSError) else getattr(error, "errno", None)
+    if error.args and hasattr(error.args[0], "code"):  # librdkafka's own codes are negative
+        number = error.args[0].code()
+    if isinstance(number, int) and number > 0:
+        return error_name(number)
+    words = (word for word in re.findall(r"\w+", text) if word != "NONE")
+    return next((word for word in words if word in ErrorCode.__members__), "")
 
 
 def _history() -> Iterator[Exchange]:
@@ -168,23 +201,31 @@ def _unequal(expected: Any, actual: Any) -> Iterator[tuple[Any, Any]]:
         yield both
 
 
-def _mismatch(expected: Any, actual: Any) -> str:
-    both = expected, actual
-    if all(one in (None, "", b"", []) for one in both):
+def _mismatch(expected: object, actual: object) -> str:
+    if expected in EMPTY and actual in EMPTY:
         return NULL_OR_EMPTY
-    if all(isinstance(one, str) and one in ErrorCode.__members__ for one in both):
-        return f"{expected} -> {actual}"
+    return " -> ".join(_codes(expected, actual)) or OTHER_VALUES
+
+
+def _codes(expected: object, actual: object) -> tuple[str, ...]:
+    """Return the names of two values if they are error codes, and else nothing."""
     if isinstance(expected, ErrorCode) and isinstance(actual, int):
-        return f"{expected.name} -> {error_name(actual)}"
-    return OTHER_VALUES
+        return expected.name, error_name(actual)
+    names = tuple(one for one in (expected, actual) if isinstance(one, str))
+    return names if len(names) == 2 and set(names) <= ErrorCode.__members__.keys() else ()
 
 
-def _sources(wrong: Sequence[object], response: Tree, code: str) -> tuple[str, ...]:
-    """Return the fields that have a wrong value. Numbers coincide, so `code` must read those."""
+def _sources(pair: tuple[object, object], response: Tree, code: str) -> tuple[str, ...]:
+    """Return the fields that have a wrong value. Values coincide, so `code` must read those.
+
+    A test may have turned a null into an empty value.
+    """
+    wrong = pair[1]
     names = {
         name
         for name, value in leaves(response)
-        if value in wrong and (f".{name}" in code or not isinstance(value, int))
+        if value == wrong or (value is None and wrong in EMPTY)
+        if f".{name}" in code or (value == wrong and not isinstance(value, int))
     }
     return tuple(sorted(names - USUALLY_EMPTY))
 

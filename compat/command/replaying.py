@@ -83,7 +83,7 @@ class Replays:
         versions = askable(self._recording.served, target.served)
         reason = self.doubts.against(scenario.name)
         if scenario.name.startswith(SECURED):
-            reason = why_not_runnable(scenario.name, target)
+            reason = why_not_runnable(scenario, target)
         if scenario.alone and not plan.is_disposable:
             reason = f"{DISPOSABLE}: it changes the cluster"
         if reason or not scenario.is_runnable(versions):

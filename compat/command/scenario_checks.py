@@ -125,7 +125,13 @@ def first_unanswered(name: str, recorded: Observations, observed: Observations) 
         return []
     also_on_kafka = {e.step for e in recorded.transcript if e.answer in (CLOSED, SILENT)}
     first = next((e for e in reversed(lost) if e.step not in also_on_kafka), lost[0])
-    sent = Difference(step=first.step, api=first.api, version=first.version, request=first.request)
+    sent = Difference(
+        step=first.step,
+        api=first.api,
+        version=first.version,
+        request=first.request,
+        marks=frozenset(first.marks),
+    )
     return [Check(_id(name, first), "", differences=[sent])]
 
 
@@ -255,6 +261,7 @@ def _differences(
             expected=expected,
             actual=actual,
             fields=fields,
+            marks=frozenset(entry.marks),
         )
         yield key, difference
 
@@ -262,7 +269,7 @@ def _differences(
 def _explained(
     differences: Mapping[Key, Difference], observed: Observations
 ) -> Iterator[tuple[Key, Difference]]:
-    """Give each difference its preparation, and the last write of it that went otherwise."""
+    """Give each difference its preparation, and the last of its writes with another effect."""
     history = History()
     parted: dict[str, set[str]] = {}  # what each such write changes, by its label
     previous: tuple[Exchange, ...] = ()

@@ -6,7 +6,6 @@ administrator, and the other users are SCRAM users that it creates.
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -18,7 +17,9 @@ from kbroker.compat.differential.recording import read
 from kbroker.compat.differential.secured import marker_acl, recorded_secured
 from kbroker.compat.guard import EVERYONE, SHARED_RESOURCES
 from kbroker.compat.leftovers import FAILURES
+from kbroker.compat.marks import Access
 from kbroker.compat.raw import RawClient
+from kbroker.compat.reports.circumstances import DENIALS, LOGIN_FAILURES, error_codes, leaves
 from kbroker.compat.reports.results import Field, Outcome
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
@@ -29,27 +30,13 @@ from .assumptions import AUTO_CREATION, DISPOSABLE, ONE_BROKER
 if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
     from kbroker.compat.differential.scenario_runner import Observations
+    from kbroker.compat.differential.scenarios import Scenario
     from kbroker.compat.reports.results import Check, Difference
+    from kbroker.compat.tree import Tree
 
     from .target import Target
 
-# Quotas need the recorded broker's settings.
-LEFT_OUT = ("throttling.", "logins.at_a_controller")
-STEPS_LEFT_OUT = re.compile(
-    r"controller |from |APIs$"  # they need a controller, or depend on the addresses or the listener
-    r"|afterwards |stored$"  # they need every earlier step, and the guard withholds some
-    r"|(Sasl\w+|ApiVersions) a"  # they are part of a login, which behaviour.logins tests
-    # Kafka added these values and validations over time, without a new version of CreateAcls.
-    r"|v\d (operation=1[345]|resource_type=7|principal=\w*|host=(.*/.*)?)$"
-)
-WITHOUT_USERS = ("acls.created", "acls.filtered")
-# An ACL on the cluster or on "*" can lock others out, if resources without ACLs are open to all.
-ON_SHARED_RESOURCES = ("rights.cluster_", "acls.filtered")
-AUTO_CREATING = re.compile(r"Metadata v\d+ #[23]")  # the steps that need the right to create topics
 OPEN_TO_ALL = "allow.everyone.if.no.acl.found"
-# These send every API. Other scenarios compare the rest of its responses.
-ONLY_OF_RIGHTS = ("rights.", "topic_ids.", "logins.")
-NOT_LOGGED_IN = re.compile(rf"^({CLOSED}|{SILENT})$|ILLEGAL_SASL_STATE|AUTH\w+_FAILED")
 
 
 def secured_recordings(release: Release) -> dict[str, Observations]:
@@ -57,27 +44,26 @@ def secured_recordings(release: Release) -> dict[str, Observations]:
     if login.chosen() is None or not recorded_secured(release).exists():
         return {}
     return {
-        name: replace(
-            one, transcript=[e for e in one.transcript if not STEPS_LEFT_OUT.match(e.step)]
-        )
+        name: replace(one, transcript=steps)
         for name, one in read(recorded_secured(release)).scenarios.items()
-        if not name.startswith(LEFT_OUT)
+        if (steps := [each for each in one.transcript if Access.LEFT_OUT not in each.marks])
     }
 
 
-def why_not_runnable(name: str, target: Target) -> str:
+def why_not_runnable(scenario: Scenario, target: Target) -> str:
     """Return why a scenario cannot be judged on this broker with this login, or ""."""
     terms = RawClient.terms
     assert terms is not None
     assert terms.login is not None
-    needs_users = name not in WITHOUT_USERS
+    needs_users = Access.NO_USERS not in scenario.marks
     if needs_users and not terms.login.mechanism:
         return login.NEEDS_SASL
-    if name.startswith("logins."):
+    if Access.NO_LOGIN in scenario.marks:
         return ""
-    if name.startswith(ON_SHARED_RESOURCES) and not terms.guard.is_disposable:
-        return f"{DISPOSABLE}: it sets ACLs on the cluster or on all topics"
-    if name.startswith(ONLY_OF_RIGHTS) and len(target.nodes) > 1:
+    # Such an ACL can lock others out, if resources without ACLs are open to all.
+    if Access.SHARED in scenario.marks and not terms.guard.is_disposable:
+        return f"{DISPOSABLE}: {Access.SHARED.value}"
+    if Access.REFUSALS in scenario.marks and len(target.nodes) > 1:
         return ONE_BROKER
     if ApiKey.DELETE_ACLS not in target.served:
         return "the run could not remove its ACLs, since DeleteAcls is not advertised"
@@ -100,11 +86,11 @@ def why_not_runnable(name: str, target: Target) -> str:
 
 def only_of_rights(check: Check, target: Target) -> Check:
     """Return a check without the differences that have nothing to do with authorization."""
-    if not check.id.startswith(ONLY_OF_RIGHTS) or check.outcome is not Outcome.DIFFERENT:
+    if check.outcome is not Outcome.DIFFERENT:
         return check
     kept, not_compared = [], list(check.not_compared)
     for one in check.differences:
-        if (fields := _fields_of_rights(check.id, one, target)) or one.is_preparation:
+        if (fields := _fields_of_rights(one, target)) or one.is_preparation:
             kept.append(replace(one, fields=fields))
         else:
             not_compared.append(one.step)
@@ -116,22 +102,29 @@ def only_of_rights(check: Check, target: Target) -> Check:
     return replace(check, outcome=Outcome.NOT_JUDGED, reason="it differs, but not in its refusals")
 
 
-def _fields_of_rights(check_id: str, difference: Difference, target: Target) -> tuple[Field, ...]:
-    if check_id.startswith("logins."):  # any way to refuse a request will do
+def _fields_of_rights(difference: Difference, target: Target) -> tuple[Field, ...]:
+    if Access.NO_LOGIN in difference.marks:
         outcomes = difference.expected, difference.actual
-        kafka_refuses, broker_refuses = (NOT_LOGGED_IN.search(str(one)) for one in outcomes)
+        kafka_refuses, broker_refuses = map(_asks_for_a_login, outcomes)
         return (Field("", *outcomes),) if kafka_refuses and not broker_refuses else ()
-    if AUTO_CREATING.match(difference.step) and _setting(target, AUTO_CREATION) != "true":
+    if Access.REFUSALS not in difference.marks:
+        return difference.fields
+    if Access.AUTO_CREATING in difference.marks and _setting(target, AUTO_CREATION) != "true":
         return ()
     return tuple(filter(_is_of_rights, difference.fields))
 
 
+def _asks_for_a_login(outcome: Tree) -> bool:
+    return outcome in (CLOSED, SILENT) or bool(error_codes(outcome) & (DENIALS | LOGIN_FAILURES))
+
+
 def _is_of_rights(field: Field) -> bool:
     """Return whether only one broker refuses something, or shows what the user may not see."""
-    expected, actual = str(field.expected), str(field.actual)
-    refusals = [re.findall(r"\w+_AUTHORIZATION_FAILED", one) for one in (expected, actual)]
-    is_leak = "-theirs" in actual and "-theirs" not in expected and "message" not in field.path
-    return refusals[0] != refusals[1] or is_leak or "authorized_operations" in field.path
+    sides = [[str(value) for _, value in leaves(one)] for one in (field.expected, field.actual)]
+    expected, actual = ([value for value in side if value in DENIALS] for side in sides)
+    may_see, sees = ("-theirs" in str(one) for one in (field.expected, field.actual))
+    is_leak = sees and not may_see and "message" not in field.path
+    return expected != actual or is_leak or "authorized_operations" in field.path
 
 
 def _setting(target: Target, name: str) -> str:

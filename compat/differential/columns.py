@@ -9,6 +9,8 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any
 
+from kbroker.compat.marks import Access
+
 from .peer import Entry
 
 if TYPE_CHECKING:
@@ -45,6 +47,8 @@ def pack_steps(transcript: Sequence[Entry]) -> dict[str, Any]:
         "api": [entry.api for entry in transcript],
         "version": [entry.version for entry in transcript],
         "answer": pack_column(entry.answer for entry in transcript),
+        # `kbroker compat` must know these before it runs a scenario.
+        "left_out": [at for at, entry in enumerate(transcript) if Access.LEFT_OUT in entry.marks],
     }
 
 
@@ -53,7 +57,10 @@ def unpack_steps(columns: dict[str, Any], requests: list[Any] | None) -> list[En
     answers = unpack_column(columns["answer"])
     sent = unpack_column(requests) if requests else [None] * len(answers)
     rows = zip(columns["step"], columns["api"], columns["version"], sent, answers, strict=True)
-    return [
+    transcript = [
         Entry(step.replace(API, api).replace(VERSION, f"v{version}"), api, version, request, answer)
         for step, api, version, request, answer in rows
     ]
+    for at in columns.get("left_out", ()):
+        transcript[at].marks.add(Access.LEFT_OUT)
+    return transcript

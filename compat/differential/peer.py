@@ -26,6 +26,7 @@ from kbroker.wire.frame import parse_response_header
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
+    from kbroker.compat.marks import Mark
     from kbroker.compat.tree import Tree
     from kbroker.wire.message import Message
 
@@ -72,6 +73,7 @@ class Entry:
     answer: Tree
     silence_expected: bool = False
     sent_as: int | None = None
+    marks: set[Mark] = field(default_factory=set, compare=False)
 
     @property
     def sent_version(self) -> int:
@@ -167,6 +169,11 @@ class Peer:
             yield
         finally:
             self._label = outer
+
+    def mark(self, mark: Mark, *, since: int = -1) -> None:
+        """Mark the last step, or all steps from an index of the transcript on."""
+        for entry in self.transcript[since:]:
+            entry.marks.add(mark)
 
     def spanning(self, request: type[Message], *versions: int) -> list[int]:
         """Return these versions and the newest shared one, each once."""
@@ -328,7 +335,8 @@ class Peer:
 
     def unanswered(self, request: Message, version: int, *, connection: str = "main") -> None:
         """Send a request that gets no response."""
-        self.send("", request, version, connection=connection)
+        sent = self.send("", request, version, connection=connection)
+        self.history.append(Entry("", API_TABLE[sent.api_key].name, version, sent.request, None))
 
     def receive(self, pending: Pending) -> Message | None:
         """Read the next response of the connection, which must be to that request, and keep it."""

@@ -205,6 +205,7 @@ def as_html(report: Report) -> str:
             expected=one.answers[0],
             actual=one.answers[1],
             fields=tuple(results.Field(d.path, d.left, d.right) for d, _ in one.fields),
+            marks=one.marks,
         )
         check_id = f"{one.scenario}/{one.api}/v{one.version}"
         checks.append(results.Check(check_id, area_of_api(one.api), differences=[difference]))

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.compat.brokers import Broker
+    from kbroker.compat.marks import Mark
     from kbroker.compat.tree import Tree
 
     from .choices import Choice
@@ -44,6 +45,7 @@ class Parting:
     requests: tuple[Tree, Tree]
     answers: tuple[Tree, Tree]
     fields: list[tuple[Difference, Choice | None]]
+    marks: frozenset[Mark] = frozenset()
 
     @property
     def explained(self) -> bool:
@@ -207,7 +209,7 @@ def _compare_scenario(
             fields = [(UNHEARD, first, second)]
         if fields:
             report.partings.append(
-                _parting(name, one, (one.request, other.request), (first, second), fields)
+                _parting(name, other, (one.request, other.request), (first, second), fields)
             )
     missed = [entry for key, entry in named_left.items() if key not in named_right]
     added = [entry for key, entry in named_right.items() if key not in named_left]
@@ -274,7 +276,7 @@ def _parting(
 ) -> Parting:
     where = scenario, entry.step, entry.api, entry.version
     found = [(d, choice_for(d)) for d in _differences(where, fields)]
-    return Parting(*where, requests, answers, found)
+    return Parting(*where, requests, answers, found, frozenset(entry.marks))
 
 
 def _differences(

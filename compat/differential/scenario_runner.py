@@ -155,6 +155,8 @@ def _run_scenario(
             )
         finally:
             peer.close()
+            for entry in peer.transcript:
+                entry.marks.update(scenario.marks)
 
     threads = [threading.Thread(target=run, args=(letter,)) for letter in peers]
     for thread in threads:

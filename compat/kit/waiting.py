@@ -26,6 +26,8 @@ INTERVAL_S = 0.02
 class WaitTimeout(AssertionError):
     """A condition did not come true in time."""
 
+    compared: tuple[object, ...] = ()  # the expected value and the last result, from `comes_to`
+
     def __init__(self, timeout_s: float, explain: object, *results: object) -> None:
         detail = explain() if callable(explain) else explain
         detail = "; last result: ".join([str(detail), *map(repr, results)])
@@ -115,10 +117,16 @@ def comes_to(
     interval_s: float = INTERVAL_S,
 ) -> None:
     """Call `read` until it returns `expected`. Raises WaitTimeout with both values."""
-    for attempt in attempts(f"expected {expected!r}", timeout_s=timeout_s, interval_s=interval_s):
-        attempt.result = read()
-        if attempt.result == expected:
-            return
+    waiting = attempts(f"expected {expected!r}", timeout_s=timeout_s, interval_s=interval_s)
+    result = None
+    try:
+        for attempt in waiting:
+            attempt.result = result = read()
+            if result == expected:
+                return
+    except WaitTimeout as timeout:
+        timeout.compared = timeout.compared or (expected, result)
+        raise
 
 
 async def comes_to_asyncio(read: Callable[[], Awaitable[object]], expected: object) -> None:

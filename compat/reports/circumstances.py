@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.compare import path_below
 from kbroker.storage.record.batch import TIMESTAMP_TYPE_MASK
+from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -21,6 +22,12 @@ OWNED = {
     **{name: name for name in ("active_tasks", "standby_tasks", "warmup_tasks")},
 }
 REPEATS, CATCHES_UP, REVOKES = "repeats", "catches up", "revokes"
+NAMES_OF_ENTRIES = (
+    *("name", "topic", "topic_id", "partition", "partition_index", "index"),
+    *("resource_type", "resource_name", "feature", "key", "mechanism", "path"),
+)
+DENIALS = {code.name for code in ErrorCode if code.name.endswith("_AUTHORIZATION_FAILED")}
+LOGIN_FAILURES = {"SASL_AUTHENTICATION_FAILED", "ILLEGAL_SASL_STATE"}
 
 
 def has_failed_as_a_whole(response: Tree) -> bool:
@@ -67,8 +74,36 @@ def unasked_assignment(difference: Difference, field: Field) -> str | None:
     return CATCHES_UP if 0 < request["member_epoch"] < expected["member_epoch"] else None
 
 
+def names_an_entry_twice(request: Tree) -> bool:
+    """Return whether a list in a request has two entries for one topic, partition or key."""
+    return any(
+        len(set(names := [*filter(None, (_entry_name(key, one) for one in entries))])) < len(names)
+        for struct in structs(request)
+        for key, entries in struct.items()
+        if isinstance(entries, list)
+    )
+
+
+def _entry_name(list_name: str, entry: Tree) -> str:
+    if not isinstance(entry, dict):
+        return repr(entry) if list_name in ("topic_names", "broker_ids", "replicas") else ""
+    if "offset" in entry:  # a record, or a task's offset
+        return ""
+    return " ".join(repr(entry[name]) for name in NAMES_OF_ENTRIES if name in entry)
+
+
 def error_codes(tree: Tree) -> set[str]:
     return {str(value) for name, value in leaves(tree) if name.endswith("error_code")}
+
+
+def errors_met(difference: Difference) -> set[str]:
+    """Return the errors that a test got last, or that a step got in place of Kafka's values."""
+    if difference.failure:
+        return error_codes(difference.actual).union(difference.codes[1:]) - {"NONE"}
+    values = (value for one in difference.fields for _, value in leaves(one.actual))
+    return {one for one in values if isinstance(one, str) and one in ErrorCode.__members__} - {
+        "NONE"
+    }
 
 
 def structs(tree: Tree) -> Iterator[dict[str, Any]]:

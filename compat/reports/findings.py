@@ -25,17 +25,17 @@ if TYPE_CHECKING:
 
 
 class DifferenceGroup:
-    """The symptoms of one cause. The first is the example, which shows it most directly."""
+    """The symptoms of one cause. The first is the example, which shows it most directly.
+
+    It is also the worst, so it gives the cause its rank and its explanation.
+    """
 
     def __init__(self, symptoms: Sequence[Symptom], *, is_accepted: bool) -> None:
         self.symptoms = sorted(symptoms, key=_weight)
         self.is_accepted = is_accepted
         first = self.symptoms[0]
         self.check, self.example = first.check, first.difference
-        self.cause = replace(
-            min(self.symptoms, key=lambda one: (one.is_secondary, one.cause.severity)).cause,
-            title=first.cause.title,
-        )
+        self.cause = first.cause
         titles = {one.cause.title for one in symptoms if not one.difference.failure}
         if first.heading and (len(titles) > 1 or not first.cause.habit):
             self.cause = replace(self.cause, title=first.heading)
@@ -104,10 +104,11 @@ def _by_cause(check_id: str, difference: Difference) -> Iterator[tuple[Cause, Di
 
 
 def _weight(one: Symptom) -> tuple[int, ...]:
-    """Prefer a step to a test, since it has Kafka's response, and then a grave and simple one."""
+    """Prefer a grave symptom, then a step to a test, since it has Kafka's response."""
     difference = one.difference
     return (
-        *(one.is_secondary, bool(difference.failure), one.cause.severity, bool(one.odd)),
+        *(one.cause.severity, one.is_secondary, bool(difference.failure), bool(one.odd)),
+        not one.cause.term.startswith(difference.api),  # it shows in another API's response
         *(bool(difference.after), -difference.version, len(difference.before)),
     )
 

@@ -2,7 +2,7 @@
 
 Each symptom gets a key, and those with the same key are one finding. The key is at first what the
 symptom looks like. The passes of `grouped` then replace it where there is evidence of a common
-bug. Nothing here knows a particular broker.
+bug. They read APIs, fields, error codes and marks, and never a title or a failure's text.
 """
 
 from __future__ import annotations
@@ -10,26 +10,35 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from dataclasses import dataclass, replace
+from enum import IntEnum
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import ABSENT, SILENT
+from kbroker.compat.marks import Unsent
 
-from .circumstances import error_codes, leaves
-from .impact import Cause, Severity, is_error, leaf
+from .circumstances import error_codes, errors_met, leaves
+from .impact import WORDING, Cause, Severity, leaf
 from .results import BROKER_FAILS, NULL_OR_EMPTY
-from .tables import lookup
+from .tables import table
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Iterable, Sequence
 
     from .results import Check, Difference, Field
 
 # Each of these codes stands for many rules.
 VAGUE = ("INVALID_RECORD", "INVALID_REQUEST", "CORRUPT_MESSAGE", "UNKNOWN_SERVER_ERROR")
 # Brokers check these rules in one place for all APIs.
-SHARED_RULES = ("INVALID_CONFIG", "INVALID_TOPIC_EXCEPTION", "OFFSET_METADATA_TOO_LARGE")
-OLDER_CODES = {"TRANSACTION_ABORTABLE": "INVALID_TXN_STATE"}  # of earlier versions, for one rule
+SHARED_RULES = (
+    *("INVALID_CONFIG", "INVALID_TOPIC_EXCEPTION"),
+    *("INVALID_REPLICA_ASSIGNMENT", "OFFSET_METADATA_TOO_LARGE"),
+)
+# Codes that stand for the same rule as another.
+ALIKE = {
+    "TRANSACTION_ABORTABLE": "INVALID_TXN_STATE",
+    "UNKNOWN_LEADER_EPOCH": "FENCED_LEADER_EPOCH",
+}
 # The codes that depend on earlier requests, and the fields that do not.
 OF_STATE = re.compile(
     r"UNKNOWN_(?!SERVER)|EXISTS|SEQUENCE|GENERATION|REBALANCE|EPOCH|FENCED|STATE|RANGE|NOT_FOUND"
@@ -37,11 +46,21 @@ OF_STATE = re.compile(
 )
 STATELESS = re.compile(r"_ms$|operations|host|port|_type$|crc|attributes|Produce.log_start")
 OF_THE_LOG = re.compile(r"offset$|watermark|^records")  # any other write to the log moves these
-UNSPECIFIC = re.compile(r"(?i)assert|time[ d_]*out|^Failed|IndexError")
 SUCCESSES = {"NONE", "MEMBER_ID_REQUIRED"}
 ALREADY_DONE = {"TOPIC_ALREADY_EXISTS", "INVALID_PARTITIONS"}
-IN_ALL_APIS = ("an entry named twice", "extreme values", "a malformed frame")
+IN_ALL_APIS = (Unsent.TWICE.value, Unsent.EXTREME.value, Unsent.FRAME.value)
 KAFKA_FAILS = "Requests on which Apache Kafka fails internally get another response"
+
+
+class Evidence(IntEnum):
+    """What a step has in common with a failed test, from the weakest to the strongest."""
+
+    NONE = 0
+    NULL = 1  # a null in an API that a failing stock client relies on
+    SAME_API = 2
+    DECLARED = 3  # a field or an error code that the test's marker `shows` names
+    SAME_FIELD = 4
+    SAME_ERROR = 5
 
 
 @dataclass(eq=False)
@@ -57,7 +76,12 @@ class Symptom:
     reasons: set[str]
     key: str = ""
     heading: str = ""  # the title of a finding that has this symptom and others
-    is_secondary: bool = False  # another symptom explains it, and decides the rank
+    is_secondary: bool = False  # another symptom explains it
+
+    def follow(self, root: Symptom) -> None:
+        """Become a consequence of `root`, and so no graver than it."""
+        self.key, self.is_secondary = root.key, True
+        self.cause = replace(self.cause, severity=max(self.cause.severity, root.cause.severity))
 
     @property
     def field(self) -> Field | None:
@@ -66,6 +90,11 @@ class Symptom:
     @property
     def scenario(self) -> str:
         return self.check.id.partition("/")[0]
+
+    @property
+    def test(self) -> str:
+        """Return the id without a test's parameters."""
+        return self.check.id.partition("[")[0]
 
     @cached_property
     def place(self) -> tuple[str, str, str]:
@@ -79,18 +108,21 @@ class Symptom:
             return leaf(self.difference.api, self.field.path)
         return self.difference.sources[0] if len(self.difference.sources) == 1 else ""
 
-    @cached_property
+    @property
     def codes(self) -> tuple[str, ...]:
-        """Return the expected and the actual error code, if the symptom is such a pair."""
-        if self.field and is_error(self.difference.api, self.field):
-            return str(self.field.expected), str(self.field.actual)
-        return next((tuple(m.split(" -> ")) for m in self.difference.mismatches if " -> " in m), ())
+        return self.cause.codes
 
     @property
-    def summary(self) -> str:
-        return (
-            self.cause.title if self.field else f"{self.difference.api}: {self.name} {self.codes}"
-        )
+    def terms(self) -> set[str]:
+        """Return the field and the error codes that the symptom is about."""
+        codes = (f"{self.difference.api}.{code}" for code in self.codes if code != "NONE")
+        return {self.cause.term, *codes} - {""}
+
+    @property
+    def is_null_or_empty(self) -> bool:
+        if self.field:
+            return bool(self.cause.habit) and not (self.field.expected or self.field.actual)
+        return self.difference.mismatches == (NULL_OR_EMPTY,)
 
     @property
     def message(self) -> str:
@@ -115,27 +147,26 @@ def grouped(every: Sequence[Symptom]) -> list[list[Symptom]]:
     _join_early_refusals(first)
     _join_overlapping([one for one in first if not one.heading])
     for follower, root in followers.items():
-        follower.key, follower.is_secondary = root.key, True
+        follower.follow(root)
     tests = [one for one in symptoms if one.difference.failure and not one.is_secondary]
     # A test that shows a field or an error code can in turn explain the others.
-    exact = [one for one in tests if one.difference.api and (one.name or one.codes)]
+    exact = [one for one in tests if one.difference.api and one.terms]
     _join_tests(exact, first)
     first += [one for one in exact if not one.is_secondary]
     _join_tests([one for one in tests if one not in exact], first)
+    _join_nulls(symptoms)
     return list(_by_key(every).values())
 
 
 def _first_key(one: Symptom) -> str:
-    api, difference = one.difference.api, one.difference
-    subject = lookup("together", one.cause.title)
-    subject = subject or lookup("together", f"{api}: {' instead of '.join(one.codes[::-1])}")
-    is_general = one.cause.habit and NULL_OR_EMPTY not in one.cause.habit
-    if subject and not is_general:
-        return str(subject).format(api)
-    if one.cause.habit or one.cause.clients:
-        return one.cause.habit or one.cause.title
-    if one.codes:
-        expected, actual = (OLDER_CODES.get(code, code) for code in one.codes)
+    api, cause = one.difference.api, one.cause
+    if cause.habit:
+        return cause.habit
+    term = f"{api}.{one.codes[0]}" if one.codes[1:] == ("NONE",) else cause.term
+    if feature := next((name for name, terms in table("features").items() if term in terms), ""):
+        return feature
+    if one.codes and api:
+        expected, actual = (ALIKE.get(code, code) for code in one.codes)
         if expected in VAGUE and actual == "NONE":  # Kafka's message tells the rules apart
             words = re.findall(r"\b[A-Za-z]+\b", one.message)[:3]
             if expected == "INVALID_REQUEST" and not words:
@@ -143,20 +174,17 @@ def _first_key(one: Symptom) -> str:
             return f"{one.codes} {one.odd or words or (api, one.scenario)}"
         is_shared = expected in SHARED_RULES or {"NONE", *VAGUE}.isdisjoint(one.codes)
         return f"{'' if is_shared else api} {expected, actual}"
-    return _key_of_failure(one) if difference.failure else one.cause.title
+    return cause.term or _key_of_failure(one)
 
 
 def _key_of_failure(one: Symptom) -> str:
     api, difference = one.difference.api, one.difference
-    said = difference.failure.partition("\n")[0]
-    if not api:  # a stock client's own exception says more than an assertion or a timeout
-        return one.cause.title if UNSPECIFIC.search(said) else re.sub(r"[\w-]*\d[\w-]*", "", said)
+    if not api:
+        return f"{one.codes or (difference.raised, difference.function or one.test)}"
     if not isinstance(difference.actual, dict):
-        return f"{api} {said.partition(':')[0]}"
+        return f"{api} {difference.raised}"
     if difference.is_preparation:
-        return f"{api} {('NONE', *sorted(error_codes(difference.actual) - {'NONE'}))}"
-    if one.name:
-        return f"{api} {one.name}"
+        return f"{api} {('NONE', *sorted(errors_met(difference)))}"
     return f"{one.scenario} {api} {difference.mismatches} {one.cause.severity}"
 
 
@@ -176,14 +204,18 @@ def _join_dry_runs(symptoms: Sequence[Symptom]) -> None:
     for group in _by_key(symptoms).values():
         first = [one for one in group if not one.difference.after] or group
         if all(map(dry_run, first)):
-            title = f"{dry_run(first[0])}: a request with validate_only takes effect"
-            cause = Cause(Severity.CLIENTS, title, "A dry run changes the cluster.")
+            api = dry_run(first[0])
+            title, term = (
+                f"{api}: a request with validate_only takes effect",
+                f"{api}.validate_only",
+            )
+            cause = Cause(Severity.CLIENTS, title, "A dry run changes the cluster.", term)
             for one in group:
-                one.cause, one.key, one.heading = cause, title, title
+                one.cause, one.key, one.heading = replace(cause, codes=one.codes), term, title
 
 
 def _followers(symptoms: Sequence[Symptom]) -> dict[Symptom, Symptom]:
-    """Return the symptoms that show only after a write that went otherwise, each with its write."""
+    """Return the symptoms that show only after a write with another effect, each with its write."""
     writes: dict[tuple[str, str], Symptom] = {}
     for one in (one for one in symptoms if not one.cause.habit):
         writes.setdefault((one.scenario, one.difference.label), one)
@@ -231,7 +263,7 @@ def _depends_on_state(one: Symptom) -> bool:
 
 
 def _join_odd_requests(symptoms: Sequence[Symptom]) -> None:
-    """Join all that goes otherwise for one kind of request that no client sends."""
+    """Join all differences for one kind of request that no client sends."""
     failing = set(filter(_fails_on_kafka, symptoms))
     ordinary = Counter(one.key for one in symptoms if not (one.odd or one in failing))
     odd = Counter(one.key for one in symptoms if one.odd)
@@ -243,7 +275,7 @@ def _join_odd_requests(symptoms: Sequence[Symptom]) -> None:
         elif one.odd and ordinary[one.key] < (odd[one.key] if _is_of_entries(one) else 1):
             is_general = one.odd in IN_ALL_APIS or not one.difference.api
             which = "Requests" if is_general else f"{one.difference.api}: requests"
-            one.key = one.heading = f"{which} with {one.odd} are handled otherwise"
+            one.key = one.heading = f"{which} with {one.odd} get another response than on Kafka"
 
 
 def _fails_on_kafka(one: Symptom) -> bool:
@@ -294,90 +326,83 @@ def _join_overlapping(steps: Sequence[Symptom]) -> None:
 
 
 def _join_tests(tests: Sequence[Symptom], steps: Sequence[Symptom]) -> None:
-    """Join each failed test or preparation with the steps that show why, if some do."""
-    kinds = {(s.key, s.cause.title, s.odd, bool(s.message)): s for s in steps[::-1]}
-    distinct = list(kinds.values())
+    """Join each failed test or preparation with the step that explains it best, if one does."""
+    distinct = {(s.key, s.difference.api, s.cause, s.odd): s for s in steps[::-1]}.values()
     known = Counter(one.key for one in steps)
-    for test in tests:
-        found = [] if test.heading else next(filter(None, _suspects(test, distinct)), [])
-        if found:
-            test.key = max(found, key=lambda one: known[one.key]).key
-            # A field's rank is more exact than a test's, unless a real client has failed.
-            test.is_secondary = not (test.codes or test.check.area == "clients")
-            if not test.codes:
-                test.cause = replace(
-                    test.cause, severity=max(test.cause.severity, Severity.CLIENTS)
-                )
+    for test in (one for one in tests if not one.heading):
+        scored = {s: (_evidence(test, s), -s.cause.severity, known[s.key]) for s in distinct}
+        step = max(scored, key=scored.__getitem__, default=None)
+        if step is None or not scored[step][0]:
+            continue
+        if test.codes or step.cause.is_lowered:
+            test.key = step.key
+            continue
+        if test.check.id.startswith("clients.") and step.cause.severity > Severity.CLIENTS:
+            why = f"{step.cause.why} A stock client fails, and nothing graver explains that."
+            step.cause = replace(step.cause, severity=Severity.CLIENTS, why=why)
+        test.follow(step)  # a field has a more exact rank than the worst of the test's module
     # The variants of one test that expect the same error, or none, stay together.
     variants = defaultdict(list)
     for test in tests:
-        variants[test.cause.title, test.codes[:1]].append(test)
+        variants[test.test, test.codes[:1]].append(test)
     for alike in variants.values():
         keys = Counter(one.key for one in alike if one.key in known) or Counter([alike[0].key])
         for test in (one for one in alike if one.key not in known):
             test.key = keys.most_common(1)[0][0]
 
 
-def _suspects(test: Symptom, steps: Sequence[Symptom]) -> Iterator[list[Symptom]]:
-    """Yield lists of the symptoms that may explain a test, for the best evidence first."""
-    failed = test.difference
-    of_api = [one for one in steps if one.difference.api == failed.api]
-    if test.codes:
-        alike = [one for one in of_api if one.codes == test.codes]
-        yield [one for one in alike if one.odd == test.odd and test.odd]
-        yield [one for one in alike if len(_words(one.message) & _words(test.check.id)) > 1]
-        yield alike if test.codes[0] not in VAGUE else []
-        if test.codes[0] not in ("NONE", *VAGUE) and len(failed.mismatches) == 1:
-            missed = [one for one in of_api if one.codes[:1] == test.codes[:1] and not one.odd]
-            yield [one for one in missed if SUCCESSES & {one.codes[1], test.codes[1]}]
-        return
-    ordinary = [one for one in steps if not one.odd]
-    of_api = [one for one in of_api if not one.odd]
-    if not isinstance(failed.actual, dict):
-        yield [one for one in of_api if one.field and not one.field.path]
-    errors = error_codes(failed.actual) - {"NONE"}
-    statement = _words(failed.failure.rpartition("\n")[2])
-    of_area = [one for one in of_api if one.check.area == test.check.area]
-    named = [one for one in of_api if one.name and _words(one.name) <= statement]
-    named = [one for one in named if "_" in one.name or one in of_area]
-    lacks_placeholder = any(one.expected == "-1" for one in failed.fields)
-    if failed.mismatches == (NULL_OR_EMPTY,):
-        yield [one for one in of_api if NULL_OR_EMPTY in one.cause.habit]
-    awaited = re.findall(r"expected .*?ErrorCode\.(\w+)", failed.failure.partition("\n")[0])
-    yield [one for one in of_api if one.codes and one.codes[0] in awaited]
-    yield [one for one in named if errors and one.cause.habit and lacks_placeholder]
-    yield [one for one in of_api if one.codes[:1] == ("NONE",) and one.codes[1] in errors]
-    yield [one for one in named if not (one.codes or one.cause.habit or _is_of_entries(one))]
-    yield [one for one in of_api if one.name in failed.sources and not one.codes]
-    read = re.findall(r"\.(\w+_\w+)", failed.failure.rpartition("\n")[2])
-    in_area = [one for one in ordinary if one.check.area == test.check.area and one.field]
-    yield [one for one in in_area if one.name in read and not (one.codes or one.cause.habit)]
-    if "code" in statement and not (errors or test.odd):  # it expects any error
-        yield [one for one in of_api if one.codes[1:] == ("NONE",)]
-    is_client = test.check.area == "clients"
-    if is_client:
-        said = failed.failure.partition("\n")[0].replace("_", "").lower()
-        terms = [(one, term) for one in ordinary for term in one.codes or [one.name] if "_" in term]
-        yield [one for one, term in terms if re.sub("_(EXCEPTION)?", "", term).lower() in said]
-    awaits_a_value = "last result" in failed.failure
-    if subject := lookup("shows", f"{test.check.id}: {failed.place}"):
-        yield [one for one in ordinary if re.search(subject, one.summary)]
-    if not test.name and (subject := lookup("relies", test.check.id)):
-        found = [one for one in ordinary if re.search(subject, one.summary)]
-        grave = [one for one in found if one.cause.severity < Severity.DETAIL]
-        may_see_errors = is_client and not awaits_a_value
-        yield [one for one in grave if may_see_errors or one.heading or not one.codes]
-    values = [one for one in of_api if not (one.codes or one.cause.habit or test.name)]
-    if failed.mismatches:
-        yield [one for one in values if one in of_area and one.cause.severity is Severity.DATA]
-    elif "Describe" in failed.api:  # it missed an entry, or waited for a value in vain
-        yield [one for one in values if _is_of_entries(one) != awaits_a_value]
-        yield values
+def _evidence(test: Symptom, step: Symptom) -> Evidence:
+    """Return how well a step explains a failed test."""
+    failed, api = test.difference, step.difference.api
+    is_of_api = failed.api in (api, "")  # the suite does not see a stock client's requests
+    if step.odd not in ("", test.odd) and step.codes != test.codes:
+        return Evidence.NONE
+    if step.is_null_or_empty and test.is_null_or_empty:
+        return Evidence.SAME_FIELD if api in (failed.api, *failed.shows) else Evidence.NONE
+    if step.is_null_or_empty:  # that explains no other value, but a client may fail to read it
+        stops_a_client = not (failed.api or failed.mismatches) and api in failed.shows
+        is_null = step.field is not None and step.field.actual is None
+        return Evidence.NULL if stops_a_client and is_null else Evidence.NONE
+    if is_of_api and _has_same_error(test, step):
+        return Evidence.SAME_ERROR
+    if WORDING.search(step.name) and step.name not in failed.sources:
+        return Evidence.NONE
+    if step.cause.term in {f"{failed.api}.{name}" for name in failed.sources}:
+        # A value beside an error does not explain one in a success.
+        is_apart = step.cause.habit and not errors_met(failed)
+        return Evidence.NONE if is_apart else Evidence.SAME_FIELD
+    if not step.cause.habit and step.terms & failed.shows:
+        return Evidence.DECLARED
+    # The API alone says too little to make a test less grave.
+    is_grave = step.cause.severity <= min(test.cause.severity, Severity.CLIENTS)
+    if failed.api:  # it would have seen an error, or the field
+        is_related = is_of_api and not (test.terms or step.codes or failed.is_preparation)
+        is_related = is_related and isinstance(failed.actual, dict) and bool(step.name)
+    else:
+        is_related = api in failed.shows
+    return Evidence.SAME_API if is_grave and is_related else Evidence.NONE
 
 
-def _words(text: str) -> set[str]:
-    found = {word.lower() for word in re.findall(r"[A-Z]?[a-z]{3,}|[A-Z]{3,}", text)}
-    return found - {"the", "for", "error", "exception"}
+def _has_same_error(test: Symptom, step: Symptom) -> bool:
+    """Return whether both get the same error or no response, or miss the same error."""
+    if not step.codes:
+        is_unanswered = test.difference.api and not isinstance(test.difference.actual, dict)
+        return bool(is_unanswered and step.field and not step.field.path)
+    expected, actual = step.codes
+    if not test.codes or not test.difference.api:
+        return expected == "NONE" and actual in errors_met(test.difference)
+    if expected in VAGUE:
+        return step.codes == test.codes and step.odd == test.odd
+    is_missed = expected == test.codes[0] != "NONE" and bool(SUCCESSES & {actual, test.codes[1]})
+    return step.codes == test.codes or is_missed
+
+
+def _join_nulls(symptoms: Sequence[Symptom]) -> None:
+    """Join a null in place of an empty value with the graver symptoms of its field."""
+    grave = {one.cause.term: one.key for one in symptoms if one.cause.severity < Severity.DETAIL}
+    for one in symptoms:
+        if one.is_null_or_empty and one.cause.term and one.cause.term in grave:
+            one.key, one.heading = grave[one.cause.term], ""
 
 
 def _by_key(symptoms: Iterable[Symptom]) -> dict[str, list[Symptom]]:

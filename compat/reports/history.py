@@ -41,7 +41,7 @@ class History:
             return
         for key in filter(None, (v for k, v in request.items() if k.endswith("transactional_id"))):
             self._in_transaction.setdefault(key, set()).update(self._named(request))
-        if "NONE" in error_codes(exchange.response):
+        if request.get("acks") == 0 or "NONE" in error_codes(exchange.response):
             self._writes.append((exchange, self.changed_by(request)))
 
     def changed_by(self, request: Tree) -> set[str]:

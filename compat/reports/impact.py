@@ -1,6 +1,6 @@
 """Name the cause of a difference, rank it, and say why a client cares.
 
-The sentences are in `impact.toml`. Differences with equal titles are reported together.
+The sentences are in `impact.toml`. Titles and sentences are only printed: nothing decides by them.
 """
 
 from __future__ import annotations
@@ -21,12 +21,14 @@ from kbroker.compat.compare import (
     SILENT,
     path_below,
 )
+from kbroker.compat.marks import Access, Harmless, Unsent
 from kbroker.storage.record.batch import CODEC_MASK
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.schema import tagged, untagged
 
 from .circumstances import (
     CATCHES_UP,
+    DENIALS,
     REPEATS,
     REVOKES,
     error_codes,
@@ -35,7 +37,7 @@ from .circumstances import (
     unasked_assignment,
 )
 from .results import BROKER_FAILS, NULL_OR_EMPTY, ORDER, OTHER_VALUES, WHOLE_RUN
-from .stock_clients import APIS, oddity, shut_out
+from .stock_clients import APIS, by_request, oddity, shut_out
 from .tables import lookup, table
 
 if TYPE_CHECKING:
@@ -47,15 +49,15 @@ if TYPE_CHECKING:
     from .results import Difference, Field
 
 WRITES = re.compile(r"Produce$|Commit|EndTxn|ToTxn|InitProducerId|ShareAcknowledge|DeleteRecords")
-SECURED = re.compile(r"(rights|topic_ids|acls)\.|behaviour\.logins/")
-FORBIDDEN = re.compile(r"NONE instead of \w+_AUTH\w+_FAILED|_AUTH\w+_FAILED -> NONE")
+FORBIDDEN = {*DENIALS, "SASL_AUTHENTICATION_FAILED"}
+TRAILING_BYTES = " bytes follow "  # in the decoder's message, which is all that a transcript keeps
 WORDING = re.compile(r"error_message$|^documentation$|^status_detail$")
 BATCH_FIELDS = """size_bytes base_offset leader_epoch magic crc attributes last_offset_delta
     base_timestamp max_timestamp producer_id producer_epoch base_sequence record_count offset
     timestamp key value headers cut_off_bytes"""
 # A config whose name ends like a field.
 CONFIG_NAME = re.compile(r"configs\.[a-z.]+\.name$")
-ACCEPTED = "A write that Kafka refuses succeeds."
+FOLLOWS = "It may only follow from the difference in {}."
 NULL_AND_EMPTY = "Only code that tells null from empty is affected."
 INSTEAD = {CLOSED: "a closed connection", SILENT: "silence", GARBLED: "an unreadable response"}
 
@@ -76,8 +78,17 @@ class Cause:
     severity: Severity
     title: str
     why: str
+    term: str = ""  # the field that differs, as "API.field", or what else identifies the cause
+    codes: tuple[str, ...] = ()  # the expected and the actual error code
     clients: tuple[str, ...] = ()  # those that it is known to break
     habit: str = ""  # a common title for the ways to fill a response that no state explains
+    is_lowered: bool = False  # in other circumstances, the same difference would be grave
+
+    def lowered(self, why: str) -> Cause:
+        """Return the cause as a detail at most, with a new explanation."""
+        if self.severity >= Severity.DETAIL:
+            return replace(self, why=why)
+        return replace(self, severity=Severity.DETAIL, why=why, is_lowered=True)
 
 
 def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | None]]:
@@ -88,23 +99,21 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
         crash = Cause(Severity.CLIENTS, f"The broker crashes or hangs {where}", why)
         odd = oddity(check_id, difference)
         return [(_of_odd_request(crash, odd) if odd else crash, None)]
-    if check_id.startswith("logins.") and difference.fields:
+    if Access.NO_LOGIN in difference.marks and difference.fields:
         return [(_before_the_login(difference), field) for field in difference.fields]
     found = _causes(check_id, difference)
-    changes = ", ".join(f"{one.expected} -> {one.actual}" for one in difference.fields)
-    if bug := lookup("known_bugs", f"{check_id}: {difference.step}: {changes}"):
-        found = [(replace(cause, why=f"{cause.why} {bug}"), field) for cause, field in found]
-    if SECURED.match(check_id) and (served := [p for p in found if _lets_in(difference, p[0])]):
+    if served := [field for cause, field in found if _lets_in(cause)]:
         why = "A client without the right, or without a valid login, can read or change data."
         title = f"{difference.api}: a request is served that Kafka forbids"
-        return [(Cause(Severity.DATA, title, why), field) for _, field in served]
+        term = difference.api if difference.api.startswith("Sasl") else "access control"
+        return [(Cause(Severity.DATA, title, why, term), field) for field in served]
     if odd := oddity(check_id, difference):
         return [(_of_odd_request(cause, odd), field) for cause, field in found]
     if difference.api == "ApiVersions" and (lacking := shut_out(difference.actual)):
         title = f"ApiVersions: only new versions of {', '.join(lacking)} are offered"
         why = "A client that knows only older versions cannot use the API at all."
         clients = tuple(sorted(set().union(*lacking.values())))
-        grave = Cause(Severity.CLIENTS, title, why, clients)
+        grave = Cause(Severity.CLIENTS, title, why, "oldest versions", clients=clients)
         return [(grave if not f or f.path.endswith("min_version") else c, f) for c, f in found]
     return found
 
@@ -113,67 +122,74 @@ def _before_the_login(difference: Difference) -> Cause:
     """Return the same cause for every API, since a broker checks the login in one place."""
     if error_codes(difference.actual) == {"NONE"}:
         why = "A client without a valid login can read or change data."
-        return Cause(Severity.DATA, "Requests are served before the login", why)
+        return Cause(Severity.DATA, "Requests are served before the login", why, "no login")
     why = "Stock clients do not send them. Make sure that the broker does not process them."
-    return Cause(Severity.DETAIL, "Requests before the login get an unrelated response", why)
+    title = "Requests before the login get an unrelated response"
+    return Cause(Severity.DETAIL, title, why, "refusals before the login")
 
 
-def _lets_in(difference: Difference, cause: Cause) -> bool:
-    return any(map(FORBIDDEN.search, (cause.title, *difference.mismatches)))
+def _lets_in(cause: Cause) -> bool:
+    return cause.codes[1:] == ("NONE",) and cause.codes[0] in FORBIDDEN
 
 
 def _of_odd_request(cause: Cause, odd: str) -> Cause:
     """Lower a cause to a detail, unless a stored batch can harm the clients that read it."""
-    if cause.severity is Severity.DATA and odd == "a malformed batch" and ACCEPTED in cause.why:
+    if cause.severity is Severity.DATA and cause.codes and odd == Unsent.BATCH.value:
         return cause
-    why = f"Stock clients do not send a request with {odd}. {cause.why}"
-    return replace(cause, severity=max(cause.severity, Severity.DETAIL), why=why)
+    return cause.lowered(f"Stock clients do not send a request with {odd}. {cause.why}")
 
 
 def _causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | None]]:
-    api = difference.api
     if difference.is_preparation:
         return [(_of_preparation(difference), None)]
     if difference.failure:
         return [(_of_test(check_id, difference), None)]
-    errors = [one for one in difference.fields if is_error(api, one)]
-    failed = tuple(_failed_parts(difference.expected, ""))
-    is_rejected = has_failed_as_a_whole(difference.expected)
-    exemption = lookup("harmless", f"{check_id}: {difference.step}")
-    follows = f"It may only follow from the difference in {difference.after}."
+    errors = [one for one in difference.fields if is_error(difference.api, one)]
     found: list[tuple[Cause, Field | None]] = []
     for field in errors or difference.fields:
-        lesser = exemption
-        if errors:
-            cause = _of_error(api, str(field.expected), str(field.actual))
-            if difference.after and "SEQUENCE" in cause.title:  # the earlier writes decide that
-                lesser = follows
-            elif difference.after and cause.severity < Severity.DETAIL:
-                cause = replace(cause, why=f"{cause.why} {follows}")
-        elif api == NOTE:
-            source = difference.before[-1].api if difference.before else "responses"
-            title = f"{check_id.partition('/')[0]}: a value derived from {source} differs"
-            cause = Cause(Severity.DETAIL, title, "A client sees another state than on Kafka.")
-        elif not field.path:
-            cause = _of_outcome(check_id, api, field)
-        else:
-            cause = _in_context(difference, field) or _of_field(
-                api, field, is_beside_error=field.path.startswith(failed)
-            )
-            if difference.after and cause.severity < Severity.DETAIL:
-                lesser = follows
-            if is_rejected:
-                lesser = "Kafka fails the whole request here, so no client relies on this field."
-            # Returning no records at all is not left open: a consumer would stall.
-            if check_id.startswith("fetch.limits/") and field.actual not in ([], None):
-                lesser = "The protocol leaves open how much a fetch returns within its limits."
-                if isinstance(field.actual, list):
-                    cause = replace(cause, title="Fetch: other amounts within the byte limits")
-        if lesser:
-            severity = max(cause.severity, Severity.DETAIL)
-            cause = replace(cause, severity=severity, why=f"{cause.why} {lesser}")
+        cause = _of_step(check_id, difference, field)
+        if lesser := _exemption(difference, field, cause):
+            cause = cause.lowered(f"{cause.why} {lesser}")
+        elif difference.after and cause.codes and cause.severity < Severity.DETAIL:
+            cause = replace(cause, why=f"{cause.why} {FOLLOWS.format(difference.after)}")
         found.append((cause, field))
     return found
+
+
+def _of_step(check_id: str, difference: Difference, field: Field) -> Cause:
+    api, scenario = difference.api, check_id.partition("/")[0]
+    if is_error(api, field):
+        return _of_error(api, str(field.expected), str(field.actual))
+    if api == NOTE:
+        source = difference.before[-1].api if difference.before else "responses"
+        title = f"{scenario}: a value derived from {source} differs"
+        return Cause(Severity.DETAIL, title, "A client sees another state than on Kafka.", scenario)
+    if not field.path:
+        return _of_acks_0(difference, field) or _of_outcome(check_id, api, field)
+    is_beside_error = field.path.startswith(tuple(_failed_parts(difference.expected, "")))
+    cause = _in_context(difference, field) or _of_field(api, field, is_beside_error=is_beside_error)
+    is_one_more = isinstance(field.expected, int) and field.actual == field.expected + 1
+    if is_one_more and (bug := by_request("known_bugs", difference)):
+        return replace(cause, why=f"{cause.why} {bug}")
+    return cause
+
+
+def _exemption(difference: Difference, field: Field, cause: Cause) -> str:
+    """Return why a step's difference is at most a detail, or ""."""
+    is_value = bool(field.path) and not cause.codes and difference.api != NOTE
+    if is_value and has_failed_as_a_whole(difference.expected):
+        return "Kafka fails the whole request here, so no client relies on this field."
+    is_sequence = any("SEQUENCE" in code for code in cause.codes)  # earlier writes decide those
+    if difference.after and (is_sequence or (is_value and cause.severity < Severity.DETAIL)):
+        return FOLLOWS.format(difference.after)
+    if Harmless.AMOUNT in difference.marks:
+        # Returning no records at all is not left open: a consumer would stall.
+        return Harmless.AMOUNT.value if is_value and field.actual not in ([], None) else ""
+    return _harmless(difference) or by_request("harmless", difference)
+
+
+def _harmless(difference: Difference) -> str:
+    return next((one.value for one in Harmless if one in difference.marks), "")
 
 
 def is_error(api: str, field: Field) -> bool:
@@ -202,41 +218,48 @@ def _of_preparation(difference: Difference) -> Cause:
         why = f"Its other checks were not judged. The stop may only follow from {difference.after}."
         return Cause(Severity.DETAIL, f"A scenario stops at {api} after an earlier difference", why)
     title = f"A preparation fails{' at ' if api else ''}{api}: {difference.place}"
-    if harmless := lookup("harmless", f"preparation: {difference.failure.splitlines()[0]}"):
+    if harmless := _has_trailing_bytes(difference) or by_request("needless", difference):
         return Cause(Severity.DETAIL, title, f"These checks were not judged. {harmless}")
     why = f"An ordinary request goes wrong, so these checks were not judged. {_purpose(api)}"
     return Cause(Severity.CLIENTS, title, why)
+
+
+def _has_trailing_bytes(difference: Difference) -> str:
+    said = difference.failure.partition("\n")[0], str(difference.actual)[:200]
+    found = any(TRAILING_BYTES in one for one in said)
+    return "Bytes follow the end of a response. Most clients ignore them." if found else ""
 
 
 def _of_test(check_id: str, difference: Difference) -> Cause:
     """Rank a failed test by the gravest mismatch of its comparison."""
     module, _, name = check_id.partition("/")
     claim = name.partition("[")[0].removeprefix("test_").replace("_", " ")
-    is_placeholder = any(one.expected == "-1" for one in difference.fields)
-    if harmless := lookup("harmless", f"{check_id}: {difference.failure.splitlines()[0]}"):
-        severity, why = Severity.DETAIL, harmless
-    elif is_placeholder and list(_failed_parts(difference.actual, "")):
-        severity, why = (
-            Severity.DETAIL,
-            "Beside an error, Kafka returns -1, which few clients read.",
-        )
-    else:
-        kinds = difference.mismatches or ("",)
-        severity, why = min(_of_mismatch(module, difference, kind) for kind in kinds)
-    return Cause(severity, f"{module}: the test “{claim}” fails", why)
+    ranked = [_of_values(module, difference)]
+    if difference.codes:
+        error = _of_error(difference.api, *difference.codes)
+        ranked = [(error.severity, error.why), *ranked * (OTHER_VALUES in difference.mismatches)]
+    severity, why = min(ranked)
+    if module.startswith("clients."):
+        severity = min(severity, Severity.CLIENTS)
+    term = f"{difference.api}.{difference.sources[0]}" if len(difference.sources) == 1 else ""
+    return Cause(severity, f"{module}: the test “{claim}” fails", why, term, difference.codes)
 
 
-def _of_mismatch(module: str, difference: Difference, kind: str) -> tuple[Severity, str]:
-    if kind == NULL_OR_EMPTY:
+def _of_values(module: str, difference: Difference) -> tuple[Severity, str]:
+    """Rank a test by the field that has the wrong value, or else by the worst of its module."""
+    if harmless := _has_trailing_bytes(difference):
+        return Severity.DETAIL, harmless
+    if difference.mismatches == (NULL_OR_EMPTY,):
         return Severity.DETAIL, NULL_AND_EMPTY
-    if kind not in (OTHER_VALUES, ""):
-        cause = _of_error(difference.api, *kind.split(" -> "))
-        return cause.severity, cause.why
     rank, danger = lookup("tests", module) or ("clients", "Clients can misbehave.")
     worst = f"At worst: {danger[0].lower()}{danger[1:]}"
-    if not kind:
+    if not difference.mismatches:
         return Severity.CLIENTS, f"The test compared no values, so read its failure. {worst}"
+    if harmless := _harmless(difference):
+        return Severity.DETAIL, harmless
     if list(_failed_parts(difference.actual, "")):
+        if any(one.expected == "-1" for one in difference.fields):
+            return Severity.DETAIL, "Beside an error, Kafka returns -1, which few clients read."
         return Severity.CLIENTS, "The client gets an error, with other values than on Kafka."
     if len(difference.sources) == 1 and not module.endswith(".restarts"):
         (name,) = difference.sources
@@ -245,44 +268,62 @@ def _of_mismatch(module: str, difference: Difference, kind: str) -> tuple[Severi
     return Severity[rank.upper()], worst
 
 
+def _of_acks_0(difference: Difference, field: Field) -> Cause | None:
+    """Return the cause of the outcome of a write with acks=0, or of the next request."""
+    requests = difference.request, *(one.request for one in difference.before[-1:])
+    if not any(isinstance(one, dict) and one.get("acks") == 0 for one in requests):
+        return None
+    outcomes = outcome_of(field.expected), outcome_of(field.actual)
+    if outcomes == (CLOSED, ANSWERED):
+        title = "Produce: an error with acks=0 leaves the connection open"
+        why = "The producer does not notice that its records are refused, or that a leader moved."
+    elif outcomes == (SILENT, ANSWERED) or outcomes[1] == GARBLED:
+        title = "Produce: a request with acks=0 gets a response"
+        why = "The producer expects none, and takes it for the response to its next request."
+    else:
+        return None
+    return Cause(Severity.CLIENTS, title, why, "Produce.acks")
+
+
 def _of_outcome(check_id: str, api: str, field: Field) -> Cause:
     expected, actual = outcome_of(field.expected), outcome_of(field.actual)
     subject = "Raw frames" if check_id.startswith("frames.") else api
     said = [INSTEAD.get(one, "a response") for one in (actual, expected)]
-    title = f"{subject}: {said[0]} instead of {said[1]}"
+    severity, how = Severity.DETAIL, f"{said[0]} instead of {said[1]}"
+    term = f"{subject}.{expected}.{actual}"
     if expected == actual and NOT_REFUSED in (field.expected, field.actual):
+        how = "other rights are required than on Kafka"
         why = "Only one of the brokers responds to this user with an authorization error."
-        return Cause(Severity.DETAIL, f"{api}: other rights are required than on Kafka", why)
-    if expected == actual:
-        return Cause(
-            Severity.DETAIL, f"{subject}: other bytes", "The response is encoded otherwise."
-        )
-    if actual == GARBLED and " bytes follow " in str(field.actual):
+    elif expected == actual:
+        how, why = "other bytes", "The response is encoded differently."
+    elif actual == GARBLED and TRAILING_BYTES in str(field.actual):
+        how, term = "bytes after the end of the response", f"{subject}.trailing_bytes"
         why = "Most clients ignore them, but a strict decoder, such as this suite's, fails."
-        return Cause(Severity.DETAIL, f"{subject}: bytes after the end of the response", why)
-    if expected != ANSWERED:
-        return Cause(Severity.DETAIL, title, table("expected")[expected])
-    return Cause(Severity.CLIENTS, title, f"{table('actual')[actual]} {_purpose(api)}")
+    elif expected != ANSWERED:
+        why = table("expected")[expected]
+    else:
+        severity, why = Severity.CLIENTS, f"{table('actual')[actual]} {_purpose(api)}"
+    return Cause(severity, f"{subject}: {how}", why, term)
 
 
 def _of_error(api: str, expected: str, actual: str) -> Cause:
-    title = f"{api}: {actual} instead of {expected}"
+    is_success = actual in ("NONE", "DUPLICATE_SEQUENCE_NUMBER")  # a producer takes both as one
     if expected == "UNKNOWN_SERVER_ERROR":
+        severity = Severity.DETAIL
         why = f"Apache Kafka fails internally here, so no client relies on it. {_reaction(actual)}"
-        return Cause(Severity.DETAIL, title, why.strip())
-    if expected == "NONE":
+    elif expected == "NONE":
+        severity = Severity.CLIENTS
         why = f"A request that Kafka accepts is refused. {_reaction(actual)} {_purpose(api)}"
-        return Cause(Severity.CLIENTS, title, why)
-    if actual in ("NONE", "DUPLICATE_SEQUENCE_NUMBER"):  # a producer takes both as a success
-        guard = lookup("guards", expected)
-        if guard and WRITES.search(api):
-            return Cause(Severity.DATA, title, f"{ACCEPTED} {guard}")
+    elif is_success and WRITES.search(api) and (guard := lookup("guards", expected)):
+        severity, why = Severity.DATA, f"A write that Kafka refuses succeeds. {guard}"
+    elif is_success:
+        severity = Severity.CLIENTS if lookup("reactions", expected) else Severity.DETAIL
         why = f"The client is told of a success where Kafka refuses. {_reaction(expected)}"
-        is_known = lookup("reactions", expected)
-        return Cause(Severity.CLIENTS if is_known else Severity.DETAIL, title, why)
-    is_alike = _action(expected) == _action(actual)
-    why = f"{_reaction(expected)} {_reaction(actual)}"
-    return Cause(Severity.DETAIL if is_alike else Severity.CLIENTS, title, why)
+    else:
+        severity = Severity.DETAIL if _action(expected) == _action(actual) else Severity.CLIENTS
+        why = f"{_reaction(expected)} {_reaction(actual)}"
+    title = f"{api}: {actual} instead of {expected}"
+    return Cause(severity, title, why.strip(), codes=(expected, actual))
 
 
 def _in_context(difference: Difference, field: Field) -> Cause | None:
@@ -290,7 +331,12 @@ def _in_context(difference: Difference, field: Field) -> Cause | None:
     api, name = difference.api, leaf(difference.api, field.path)
     if is_unread_timestamp(difference, field):
         why = "Consumers take each record's own timestamp. Only tools that show batches read this."
-        return Cause(Severity.DETAIL, f"{api}: {name} differs in a batch's header", why)
+        return Cause(
+            Severity.DETAIL, f"{api}: {name} differs in a batch's header", why, f"{api}.header"
+        )
+    if Harmless.AMOUNT in difference.marks and isinstance(field.actual, list) and field.actual:
+        title = "Fetch: other amounts within the byte limits"
+        return Cause(Severity.DETAIL, title, _purpose(api), "Fetch.max_bytes")
     if (effect := unasked_assignment(difference, field)) is None:
         return None
     severity, title, why = {
@@ -306,11 +352,13 @@ def _in_context(difference: Difference, field: Field) -> Cause | None:
             "Here the member gives up partitions, which may then have no owner.",
         ),
     }[effect]
-    return Cause(severity, f"{api}: {name} {title}", f"Kafka's null means no change. {why}")
+    why = f"Kafka's null means no change. {why}"
+    return Cause(severity, f"{api}: {name} {title}", why, f"{api}.{name}.{effect}")
 
 
 def _of_field(api: str, field: Field, *, is_beside_error: bool) -> Cause:
     name = leaf(api, field.path.removesuffix(ORDER)) or "the response"
+    term = f"{api}.{name}"
     if field.path.endswith(ORDER):
         why = "The protocol allows any order. Only code that matches by position is affected."
         habit = "Lists are in another order"
@@ -318,20 +366,20 @@ def _of_field(api: str, field: Field, *, is_beside_error: bool) -> Cause:
     change = f"{api} {field.path}: {str(field.expected)[:40]} -> {str(field.actual)[:40]}"
     if not is_beside_error and (known := lookup("broke", change)):
         client, title, why = known
-        return Cause(Severity.CLIENTS, f"{api}: {title}", why, (client,))
+        return Cause(Severity.CLIENTS, f"{api}: {title}", why, term, clients=(client,))
     if text := WORDING.search(name):
         why = f"People read {name} in logs and tools. Only code that matches the text is affected."
         habit = f"Other text in {text[0]}"
-        return Cause(Severity.WORDING, f"{api}: other text in {name}", why, habit=habit)
+        return Cause(Severity.WORDING, f"{api}: other text in {name}", why, term, habit=habit)
     if field.expected in (None, [], "") and field.actual in (None, [], ""):
         title = f"{api}: {name} is {'null' if field.actual is None else 'empty'}"
-        return Cause(
-            Severity.DETAIL, title, NULL_AND_EMPTY, habit=f"{api}: fields are {NULL_OR_EMPTY}"
-        )
+        habit = f"{api}: fields are {NULL_OR_EMPTY}"
+        return Cause(Severity.DETAIL, title, NULL_AND_EMPTY, term, habit=habit)
     if is_beside_error:
         why = f"Both brokers return the same error, after which few clients read {name}."
         habit = "Fields have other values beside an error"
-        return Cause(Severity.DETAIL, f"{api}: {name} differs beside an error", why, habit=habit)
+        title = f"{api}: {name} differs beside an error"
+        return Cause(Severity.DETAIL, title, why, term, habit=habit)
     if field.actual == ABSENT:
         how = "lacks entries"
     elif field.expected == ABSENT:
@@ -339,16 +387,13 @@ def _of_field(api: str, field: Field, *, is_beside_error: bool) -> Cause:
     elif isinstance(field.expected, list) and isinstance(field.actual, list):
         how = "lacks entries" if len(field.actual) < len(field.expected) else "has more entries"
     elif name == "attributes" and isinstance(field.expected, int) and isinstance(field.actual, int):
-        how = (
-            "has another codec"
-            if (field.expected ^ field.actual) & CODEC_MASK
-            else "has other flags"
-        )
+        is_codec = (field.expected ^ field.actual) & CODEC_MASK
+        how, term = ("has another codec", f"{api}.codec") if is_codec else ("has other flags", term)
     else:
         how = "differs"
     known = lookup("fields", f"{api}.{name}")
     severity, why = known or ("detail", f"Code that reads {name} gets another value.")
-    return Cause(Severity[severity.upper()], f"{api}: {name} {how}", f"{why} {_purpose(api)}")
+    return Cause(Severity[severity.upper()], f"{api}: {name} {how}", f"{why} {_purpose(api)}", term)
 
 
 def _failed_parts(response: Tree, path: str) -> Iterator[str]:

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from kbroker.compat.marks import Mark
     from kbroker.compat.tree import Tree
 
 ORDER = " (order)"  # ends the path of a list that has Kafka's entries in another order
@@ -62,6 +63,8 @@ class Difference:
     response: its `request` and `actual` are its last exchange, if it had one. The same goes for
     a failed preparation, which leaves its check not judged. `place` names a failure in words
     that are the same in every run, and `mismatches` does so for the values that it compared.
+
+    A term is an API, "API.field" or "API.ERROR_CODE". Differences are joined by their terms.
     """
 
     step: str
@@ -75,6 +78,11 @@ class Difference:
     place: str = ""
     mismatches: tuple[str, ...] = ()
     sources: tuple[str, ...] = ()  # the fields of a test's last response that have its wrong value
+    codes: tuple[str, ...] = ()  # the error code that a test expected, and the one that it got
+    raised: str = ""  # the class of a test's exception
+    function: str = ""  # the test or helper in which it failed
+    shows: frozenset[str] = frozenset()  # the terms that a test relies on
+    marks: frozenset[Mark] = frozenset()
     is_preparation: bool = False
     after: str = ""  # an earlier write of the scenario after which the brokers' states differ
     before: tuple[Exchange, ...] = ()  # the earlier requests that explain it

@@ -6,9 +6,10 @@ import json
 import re
 from typing import TYPE_CHECKING
 
+from kbroker.compat.marks import Unsent
 from kbroker.wire.api_keys import API_TABLE
 
-from .circumstances import leaves, structs
+from .circumstances import leaves, names_an_entry_twice, structs
 from .tables import lookup, table
 
 if TYPE_CHECKING:
@@ -25,17 +26,23 @@ TESTED = re.compile(r"librdkafka|aiokafka|kafka.python|java")
 
 def oddity(check_id: str, difference: Difference) -> str:
     """Return what a request has that no stock client sends, such as "acks=2", or nothing."""
-    api, step = difference.api, difference.step
     if check_id.startswith("clients.") or difference.is_preparation:
         return ""
-    # A "whole" step is the valid request from which a scenario derives its odd ones.
-    names = [f"{api} v{difference.version}", *[f"{check_id}: {step}"] * (step[-6:] != " whole")]
-    if found := next(filter(None, (lookup("unsent", name) for name in names)), None):
-        return str(found)
-    if difference.failure and not (difference.mismatches or step):
+    marked = [one for one in Unsent if one in difference.marks]
+    if marked and Unsent.NOTHING not in marked:
+        return str(marked[0].value)
+    if difference.failure and not (difference.mismatches or difference.step):
         return ""  # a test's last request may be innocent
+    if found := by_request("unsent", difference):
+        return found
+    return Unsent.TWICE.value if names_an_entry_twice(difference.request) else ""
+
+
+def by_request(table_name: str, difference: Difference) -> str:
+    """Return the first entry of a table for a value in the request, or ""."""
     for name, value in leaves(difference.request):
-        if found := lookup("unsent_values", f"{api}.{name}={json.dumps(value)[:40]}"):
+        key = f"{difference.api} v{difference.version} {name}={json.dumps(value)[:40]}"
+        if found := lookup(table_name, key):
             return str(found).format(name)
     return ""
 

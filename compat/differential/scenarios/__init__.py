@@ -10,9 +10,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Collection, Mapping
 
     from kbroker.compat.differential.peer import Peer
+    from kbroker.compat.marks import Mark
     from kbroker.wire.message import Message
 
 
@@ -23,6 +24,7 @@ class Scenario:
     `in_turn` runs it on one side at a time, for state that a broker compared with itself would
     share. `alone` runs it after all others, which would otherwise see its effects. `since`
     has the lowest useful version of some APIs: a broker without it lacks the scenario's subject.
+    Each of its steps has its `marks`.
     """
 
     name: str
@@ -31,6 +33,7 @@ class Scenario:
     in_turn: bool = False
     alone: bool = False
     since: tuple[tuple[type[Message], int], ...] = ()
+    marks: frozenset[Mark] = frozenset()
 
     def is_runnable(self, versions: Mapping[int, range]) -> bool:
         """Return whether these versions, by API key, include all that the scenario needs."""
@@ -46,13 +49,15 @@ def scenario(
     in_turn: bool = False,
     alone: bool = False,
     since: Mapping[type[Message], int] | None = None,
+    marks: Collection[Mark] = (),
 ) -> Callable[[Callable[[Peer], None]], Scenario]:
     """Mark a function as a scenario that needs these APIs, named `module.function`."""
 
     def made(run: Callable[[Peer], None]) -> Scenario:
         module = run.__module__.rpartition(".")[2]
         lowest = tuple((since or {}).items())
-        return Scenario(f"{module}.{run.__name__}", requests, run, in_turn, alone, lowest)
+        own = frozenset((*marks, *run.__globals__.get("MARKS", ())))
+        return Scenario(f"{module}.{run.__name__}", requests, run, in_turn, alone, lowest, own)
 
     return made
 

@@ -12,6 +12,7 @@ from kbroker.compat.differential.group_requests import await_coordinator
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import batch, make_topic
 from kbroker.compat.differential.transactional_producer import await_transactions
+from kbroker.compat.marks import Unsent
 from kbroker.compat.tree import fields_in
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.schema import FIXED, Field
@@ -146,6 +147,7 @@ CODES: dict[str, object] = {
 # With an empty name, these mean everything, or the group whose id is empty.
 NAMED = ("group_id", "groups", "groups_names", "topics")
 SIGNED = {"int8": 7, "int16": 15, "int32": 31, "int64": 63}
+MARKS = [Unsent.EXTREME]
 
 
 def filled(peer: Peer, struct: Struct, version: int) -> None:
@@ -257,6 +259,7 @@ def one_field_at_a_time(peer: Peer, keys: tuple[ApiKey, ...] = BY_FIELD) -> None
             if not fields(request, version):
                 continue  # nothing to vary; frames.damaged sends bytes behind it
             peer.probe(f"{api} v{version} whole", request, version)
+            peer.mark(Unsent.NOTHING)
             for step, struct, field, value in variations(peer, request, version):
                 if (api, step) in LEFT_OUT:
                     continue

@@ -13,6 +13,7 @@ from kbroker.compat.differential.topic_requests import (
     fill,
     make_topic,
 )
+from kbroker.compat.marks import Harmless
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState
@@ -148,7 +149,7 @@ def wrong_topics(peer: Peer) -> None:
             peer.probe(v + "a rack", request, version)
 
 
-@scenario(FetchRequest)
+@scenario(FetchRequest, marks=[Harmless.AMOUNT])
 def limits(peer: Peer) -> None:
     topic = filled(peer)
     for version in peer.spanning(FetchRequest, 4, 7, NAMES_LAST):
@@ -175,7 +176,7 @@ def limits(peer: Peer) -> None:
         peer.probe(f"{v}wait -1", request, version)
 
 
-@scenario(FetchRequest)
+@scenario(FetchRequest, marks=[Harmless.EARLY_FETCH])
 def waiting(peer: Peer) -> None:
     """Send long polls, which complete once min_bytes are available."""
     topic = make_topic(peer, "waiting", 2)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat.differential.config_requests import GROUP
 from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.marks import Unsent
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codec import encode
 from kbroker.wire.frame import request_header
@@ -65,6 +66,7 @@ TAGS = {
 }
 CUT_AT_MOST = 40
 KEY_AND_VERSION = 4  # bytes of a header that identify the API
+MARKS = [Unsent.FRAME]
 
 
 def smallest(peer: Peer, key: int, version: int) -> Message:
@@ -124,6 +126,8 @@ def damaged(peer: Peer, keys: range) -> None:
         if len(body) > CUT_AT_MOST:
             continue
         send(f"{name} whole", sized(header + body))
+        if key != ApiKey.OFFSET_FETCH or version < 8:  # the later ones name no group
+            peer.mark(Unsent.NOTHING)
         for size in range(len(body)):
             send(f"{name} cut at {size}", sized(header + body[:size]))
         for size in range(KEY_AND_VERSION, len(header)):
@@ -249,7 +253,7 @@ def too_much(peer: Peer) -> None:
                 peer.outcome(f"{name}, {count} tags in its {where}", sized(data), "frames")
 
 
-@scenario(ApiVersionsRequest, MetadataRequest)
+@scenario(ApiVersionsRequest, MetadataRequest, marks=[Unsent.NOTHING])
 def pipelined(peer: Peer) -> None:
     """Send many requests at once, whose responses must come in order."""
     sent = []

@@ -23,6 +23,7 @@ from kbroker.compat.differential.transactional_producer import (
     await_transactions,
     commit_request,
 )
+from kbroker.compat.marks import Newer
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -100,6 +101,7 @@ def refused_commits(peer: Peer) -> None:
         outsider = Producer.new(peer, f"outsider-{version}")
         request = commit_request(outsider, unverified, topic, {0: 1})
         peer.probe(f"v{version} not added", request, version)
+        peer.mark(Newer.VERIFICATION)
         producer.add_group(stray)
         request = commit_request(producer, stray, topic, {0: 1}, generation=1, member="nobody")
         peer.probe(f"v{version} a member of no group", request, version)

@@ -14,6 +14,7 @@ from kbroker.compat.differential.topic_requests import (
     timestamps,
 )
 from kbroker.compat.kit.producers import ProducerState
+from kbroker.compat.marks import Unsent
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.produce import ProduceRequest
 
@@ -77,6 +78,7 @@ def ids(peer: Peer) -> None:
                     producer_epoch=epoch,
                 )
                 peer.probe(f"v{version} {label}", request, version)
+                peer.mark(Unsent.NO_TRANSACTION)
         request = InitProducerIdRequest(transactional_id="", transaction_timeout_ms=60_000)
         peer.probe(f"v{version} empty transactional id", request, version)
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.produce import ends, read_back
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic
+from kbroker.compat.marks import Unsent
 from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
     AlterReplicaLogDirsRequest,
@@ -79,6 +80,8 @@ def refused_and_needless_moves(peer: Peer) -> None:
             ("nothing", []),
         ):
             peer.probe(f"v{version} {step}", _alter(*wanted), version)
+            if len({one[1:] for one in wanted}) < len(wanted):
+                peer.mark(Unsent.TWICE)
 
 
 @scenario(AlterReplicaLogDirsRequest, DescribeLogDirsRequest, in_turn=True)

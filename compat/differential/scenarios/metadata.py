@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, make_topic, usable
 from kbroker.compat.kit import request_for
+from kbroker.compat.marks import Harmless, Unsent
 from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequest,
     TopicRequest,
@@ -66,6 +67,7 @@ def auto_created(peer: Peer) -> None:
     for version in peer.shared(MetadataRequest):
         name = peer.name(f"auto-{version}")
         peer.probe(f"v{version} asked", named([name], allow_auto_topic_creation=True), version)
+        peer.mark(Harmless.CREATED_AT_ONCE)
         usable(peer, name, 1)
         again = named([name], allow_auto_topic_creation=True)
         peer.probe(f"v{version} asked again", again, version)
@@ -131,8 +133,12 @@ def described(peer: Peer) -> None:
         cursor = Cursor(topic_name=one, partition_index=partition)
         ask(f"from partition {partition}", [one, two], 4, cursor)
     ask("from the second", [one, two], cursor=Cursor(topic_name=two, partition_index=1))
-    ask("from a missing topic", [one, two], cursor=Cursor(topic_name=missing))
-    ask("from between", [one, two], cursor=Cursor(topic_name=f"{one}x"))
-    ask("from after all", [one, two], cursor=Cursor(topic_name=f"{two}x"))
+    for step, name in (
+        ("a missing topic", missing),
+        ("between", f"{one}x"),
+        ("after all", f"{two}x"),
+    ):
+        ask(f"from {step}", [one, two], cursor=Cursor(topic_name=name))
+        peer.mark(Unsent.CURSOR)
     for name in BAD_NAMES[:7]:
         ask(f"name {name[:12]!r} {len(name)}", [name])

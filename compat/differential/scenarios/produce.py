@@ -19,6 +19,7 @@ from kbroker.compat.differential.topic_requests import (
     usable,
 )
 from kbroker.compat.kit import request_for
+from kbroker.compat.marks import Unsent
 from kbroker.storage.record.batch import (
     ATTRIBUTES_AT,
     BASE_OFFSET_AT,
@@ -163,7 +164,7 @@ def codecs(peer: Peer) -> None:
         read_back(peer, config, topic)
 
 
-@scenario(ProduceRequest)
+@scenario(ProduceRequest, marks=[Unsent.BATCH])
 def not_compressed(peer: Peer) -> None:
     """Produce batches whose content does not match the codec in their header."""
     version = peer.last(ProduceRequest)
@@ -199,7 +200,7 @@ def last_timestamp_as_largest(peer: Peer) -> None:
         peer.probe(f"{label}: search", search, peer.last(ListOffsetsRequest))
 
 
-@scenario(ProduceRequest)
+@scenario(ProduceRequest, marks=[Unsent.BATCH])
 def bad_batches(peer: Peer) -> None:
     version = peer.last(ProduceRequest)
     good = batch(peer, b"one", b"two", b"three")
@@ -250,9 +251,12 @@ def bad_batches(peer: Peer) -> None:
     for partition, (label, data) in enumerate(cases.items()):
         request = produce_request(topic, data, version=version, partition=partition)
         patience_s = SILENCE_S if data is None else TIMEOUT_S
+        first = len(peer.transcript)
         peer.probe(label, request, version, connection="odd", timeout_s=patience_s)
         ends(peer, label, topic, partition)
         read_back(peer, label, topic, partition)
+        if label == "max timestamp -1":  # some clients leave it unset
+            peer.mark(Unsent.NOTHING, since=first)
     for version in peer.shared(ProduceRequest):
         for label in ("CRC", "magic 1", "last offset delta 9", "control", "trailing byte"):
             request = produce_request(topic, cases[label], version=version)

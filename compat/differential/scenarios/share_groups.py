@@ -13,6 +13,7 @@ from kbroker.compat.differential.scenarios.boundaries import SIGNED, fields, who
 from kbroker.compat.differential.scenarios.group_offsets import fetch
 from kbroker.compat.differential.share_members import Stage
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, make_topic
+from kbroker.compat.marks import Unsent
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.messages import write_share_group_state
 from kbroker.wire.messages.create_partitions import (
@@ -169,7 +170,7 @@ def coordinator(peer: Peer) -> None:
     send("after the reset #deleted", SUMMARY)
 
 
-@scenario(ShareGroupHeartbeatRequest)
+@scenario(ShareGroupHeartbeatRequest, marks=[Unsent.EXTREME])
 def odd_fields(peer: Peer) -> None:
     """Send each list empty and doubled, and each number at its maximum, for an unknown topic."""
     Stage(peer).group("none", None)

@@ -20,6 +20,7 @@ from kbroker.compat.differential.transactional_producer import (
     commit_request,
 )
 from kbroker.compat.kit.producers import BROKERS_ADD_VERSION
+from kbroker.compat.marks import Harmless, Newer, Unsent
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.describe_transactions import DescribeTransactionsRequest
@@ -73,6 +74,8 @@ def producers(peer: Peer) -> None:
                 ("no epoch", (one.id, -1)),
             ):
                 peer.probe(v + step, one.init_request(producer=producer), version)
+                if producer[1] == 99:
+                    peer.mark(Unsent.LATER_EPOCH)
 
 
 @scenario(*APIS, ProduceRequest)
@@ -100,6 +103,8 @@ def partitions(peer: Peer) -> None:
             ("no name", nameless, here, None),
         ):
             peer.probe(v + step, who.add_request(version, wanted, epoch=epoch), version)
+            if who is stranger or epoch == one.epoch + 1:
+                peer.mark(Unsent.OTHERS_PRODUCER if who is stranger else Unsent.LATER_EPOCH)
             if version >= BROKERS_ADD_VERSION:
                 asked = who.add_request(version, wanted, epoch=epoch, verify=True)
                 peer.probe(f"{v}{step}: verified", asked, version)
@@ -122,9 +127,11 @@ def records(peer: Peer) -> None:
         topic = make_topic(peer, f"sent-{version}")
         one = Producer.new(peer, f"sends-{version}")
         one.send(v + "not added", topic, version)
+        peer.mark(Newer.VERIFICATION)
         if version < ADDS_SINCE:
             one.add(topic, 0)
         one.send(v + "first", topic, version)
+        peer.mark(Newer.VERIFICATION)  # without it, this repeats the batch before
         one.send(v + "first again", topic, version)
         one.send(v + "gap", topic, version, 7)
         one.send(v + "second", topic, version, 1)
@@ -148,10 +155,14 @@ def ends(peer: Peer) -> None:
             v = f"v{version} {'commit' if committed else 'abort'} "
             one = Producer.new(peer, f"ends-{version}-{committed}")
             one.end(v + "of nothing", version, committed=committed)
+            if not committed:
+                peer.mark(Harmless.EMPTY_TRANSACTION)
             one.add(topic, 0)
             for step, epoch in (("old", one.epoch - 1), ("later", one.epoch + 1)):
                 asked = one.end_request(committed=committed, epoch=epoch)
                 peer.probe(f"{v}{step} epoch", asked, version)
+                if epoch > one.epoch:
+                    peer.mark(Unsent.LATER_EPOCH)
             before = one.id, one.epoch
             one.end(v + "of one partition", version, committed=committed)
             one.describe(v + "described")
@@ -189,6 +200,7 @@ def offsets(peer: Peer) -> None:
         group = peer.name(f"committed-{version}")
         await_coordinator(peer, group)
         peer.probe(v + "not added", commit_request(one, group, topic, {0: 3}), version)
+        peer.mark(Newer.VERIFICATION)
         if version < ADDS_GROUP_SINCE:
             peer.probe(v + "group added #to-commit", one.add_group_request(group), 3)
         for step, request in (

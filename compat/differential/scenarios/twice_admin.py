@@ -32,6 +32,7 @@ from kbroker.compat.differential.topic_requests import (
     usable,
 )
 from kbroker.compat.kit import request_for
+from kbroker.compat.marks import Unsent
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -86,6 +87,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
 NO_DIRECTORY = "/no/such/directory"
+MARKS = [Unsent.TWICE]
 
 
 def named(peer: Peer, step: str, *topics: str) -> None:

@@ -18,6 +18,7 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.group_offsets import fetch, fetch_group
 from kbroker.compat.differential.scenarios.groups import describe, join_at_last
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
+from kbroker.compat.marks import Unsent
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
 LAST_WITHOUT_GROUPS = 7  # of OffsetFetch
+MARKS = [Unsent.TWICE]
 
 
 @scenario(OffsetCommitRequest, OffsetFetchRequest)

@@ -20,6 +20,7 @@ from kbroker.compat.differential.topic_requests import (
     new_producer,
     produce_request,
 )
+from kbroker.compat.marks import Unsent
 from kbroker.storage.record.batch import CRC_AT
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_records import (
@@ -43,6 +44,8 @@ from kbroker.wire.messages.produce import ProduceRequest
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
+
+MARKS = [Unsent.TWICE]
 
 
 def produce(version: int, *parts: tuple[Topic, int, bytes], acks: int = 1) -> ProduceRequest:

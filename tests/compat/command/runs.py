@@ -31,6 +31,8 @@ def error(expected, actual, **more):
 def failed(
     place="AssertionError at assert a == b", name="behaviour.duplicates/test_x[a b]", **more
 ):
+    pairs = [tuple(one.split(" -> ")) for one in more.get("mismatches", ()) if " -> " in one]
+    more.setdefault("codes", pairs[0] if pairs else ())
     difference = Difference(step="", failure="assert 4 == 3", place=place, **more)
     outcome = Outcome.NOT_JUDGED if difference.is_preparation else Outcome.DIFFERENT
     return Check(name, "produce", outcome, differences=[difference])

@@ -9,12 +9,16 @@ from kbroker.client.admin.acls import creation_request
 from kbroker.common.security.acl import AclResource, PatternType
 from kbroker.compat.access import listed_acls
 from kbroker.compat.brokers import Address
-from kbroker.compat.command.secured_checks import only_of_rights
+from kbroker.compat.command.assumptions import DISPOSABLE
+from kbroker.compat.command.secured_checks import only_of_rights, why_not_runnable
 from kbroker.compat.command.target import Target
+from kbroker.compat.differential.scenarios import secured_scenarios
 from kbroker.compat.differential.scenarios.secured.acls import reading
 from kbroker.compat.guard import Guard, Unsafe
 from kbroker.compat.leftovers import Asker
 from kbroker.compat.login import Login
+from kbroker.compat.marks import Access
+from kbroker.compat.raw import RawClient, Terms
 from kbroker.compat.reports.results import Check, Difference, Field, Outcome
 from kbroker.testing import broker as own_broker
 from kbroker.wire.messages.describe_user_scram_credentials import (
@@ -73,7 +77,7 @@ def test_a_listing_of_acls_shows_no_foreign_user_or_resource():
     ],
 )
 def test_a_scenario_of_rights_reports_only_differences_in_authorization(field, outcome):
-    found = [Difference(step="", fields=(field,))]
+    found = [Difference(step="", fields=(field,), marks={Access.REFUSALS})]
     check = Check("rights.read_user/Fetch/v4", "security", Outcome.DIFFERENT, differences=found)
     assert only_of_rights(check, Target(None, {}, 1, {}, {})).outcome == outcome
 
@@ -82,9 +86,28 @@ def test_a_scenario_of_rights_reports_only_differences_in_authorization(field, o
     ("error", "outcome"), [("ILLEGAL_SASL_STATE", "equal"), ("NONE", "different")]
 )
 def test_a_request_before_the_login_may_be_refused_in_any_way_but_not_served(error, outcome):
-    found = [Difference(step="", expected="closed", actual={"error_code": error})]
+    both = {"expected": "closed", "actual": {"error_code": error}}
+    found = [Difference(step="", marks={Access.NO_LOGIN}, **both)]
     check = Check("logins.at_a_broker/Fetch/v18", "security", Outcome.DIFFERENT, "", found, steps=4)
     assert only_of_rights(check, Target(None, {}, 1, {}, {})).outcome == outcome
+
+
+@pytest.mark.parametrize("is_disposable", [False, True])
+def test_acls_on_the_cluster_or_on_all_topics_are_set_only_if_it_is_disposable(
+    monkeypatch, tmp_path, is_disposable
+):
+    path = tmp_path / "client.properties"
+    path.write_text(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=a\nsasl.password=b\n"
+    )
+    guard = Guard("-mark-", is_disposable=is_disposable)
+    monkeypatch.setattr(RawClient, "terms", Terms(guard, Login(str(path)), 1))
+    target = Target(None, {}, 1, {}, {})  # it lacks DeleteAcls, so no trial is sent
+    names = [one.name for one in secured_scenarios()]
+    shared = [name for name in names if name.startswith(("rights.cluster_", "acls.filtered"))]
+    held = [one.name for one in secured_scenarios() if DISPOSABLE in why_not_runnable(one, target)]
+    assert shared
+    assert held == ([] if is_disposable else shared)
 
 
 @pytest.fixture

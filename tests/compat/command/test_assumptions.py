@@ -25,9 +25,9 @@ def without_a_login(monkeypatch):
     monkeypatch.setattr(login, "chosen", lambda: None)
 
 
-def exemption(found, name, *fields, step="a", failure=""):
+def exemption(found, name, *fields, step="a", failure="", got=""):
     """Return why one difference is not judged, or "" if it stays a difference."""
-    difference = Difference(step=step, fields=fields, failure=failure)
+    difference = Difference(step=step, fields=fields, failure=failure or got, codes=("NONE", got))
     check = found.reconsidered(differing(name, difference))
     assert (check.outcome, check.differences) == (
         (Outcome.NOT_JUDGED, []) if check.reason else (Outcome.DIFFERENT, [difference])
@@ -73,9 +73,9 @@ def test_a_refusal_is_excused_if_there_is_an_authorizer_or_a_login(monkeypatch):
 
 
 def test_a_misrouted_request_is_excused_only_in_a_cluster():
-    assert exemption(doubts(nodes=TWO_NODES), FETCH, failure="NOT_COORDINATOR") == ONE_BROKER
-    assert exemption(doubts(nodes=TWO_NODES), FETCH, failure="CORRUPT_MESSAGE") == ""
-    assert exemption(doubts(), FETCH, failure="NOT_COORDINATOR") == ""
+    assert exemption(doubts(nodes=TWO_NODES), FETCH, got="NOT_COORDINATOR") == ONE_BROKER
+    assert exemption(doubts(nodes=TWO_NODES), FETCH, got="CORRUPT_MESSAGE") == ""
+    assert exemption(doubts(), FETCH, got="NOT_COORDINATOR") == ""
 
 
 def test_another_node_id_excuses_only_the_descriptions_of_a_broker():
@@ -192,7 +192,7 @@ def test_a_check_that_sees_other_brokers_runs_in_a_cluster_and_is_excused():
     found = doubts(nodes=TWO_NODES)
     for name in (*names, "topics.a/A", "behaviour.topics/test_a", "behaviour.cluster/test_a"):
         assert (found.against(name), exemption(found, name, OFFSET)) == ("", ONE_BROKER), name
-    assert exemption(found, FETCH, failure="NOT_LEADER_OR_FOLLOWER") == ONE_BROKER
+    assert exemption(found, FETCH, got="NOT_LEADER_OR_FOLLOWER") == ONE_BROKER
 
 
 def test_a_check_runs_and_is_excused_if_the_broker_does_not_tell_whether_it_creates_topics():
@@ -202,17 +202,18 @@ def test_a_check_runs_and_is_excused_if_the_broker_does_not_tell_whether_it_crea
         assert exemption(found, name, OFFSET) == "needs auto.create.topics.enable=true"
 
 
-@pytest.mark.parametrize(
-    "said", ["TopicAuthorizationFailedError", "error_code=30", "error_code=53"]
-)
-def test_a_clients_report_of_a_refusal_is_excused_only_with_an_authorizer(said):
-    found = doubts(refuses_us=True)
-    assert exemption(found, FETCH, failure=said).startswith("the login lacks rights")
-    assert (
-        exemption(found, FETCH, failure="error_code=3")
-        == exemption(doubts(), FETCH, failure=said)
-        == ""
-    )
+def test_a_refusal_in_a_test_is_excused_only_with_an_authorizer():
+    found, refused = doubts(refuses_us=True), "GROUP_AUTHORIZATION_FAILED"
+    assert exemption(found, FETCH, got=refused) == f"the login lacks rights: {refused}"
+    assert exemption(found, FETCH, got="INVALID_RECORD") == ""
+    assert exemption(doubts(), FETCH, got=refused) == ""
+
+
+def test_a_failed_test_with_large_records_is_judged_without_a_search_through_them():
+    """A search from each of these characters to their end would take hours."""
+    response = {"error_code": "NONE", "records": [{"value": "ab" * 2**20}]}
+    check = differing(FETCH, Difference(step="", failure="no", actual=response))
+    assert doubts(refuses_us=True).reconsidered(check) == check
 
 
 def test_a_setting_that_repeats_the_default_excuses_its_description():

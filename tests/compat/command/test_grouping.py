@@ -5,9 +5,10 @@ from dataclasses import replace
 import pytest
 
 from kbroker.compat.differential.peer import Entry
+from kbroker.compat.marks import Harmless
 from kbroker.compat.reports.document import document_of
 from kbroker.compat.reports.page import as_html
-from kbroker.compat.reports.results import BROKER_FAILS
+from kbroker.compat.reports.results import BROKER_FAILS, Exchange
 from kbroker.compat.reports.text import as_summary
 
 from .runs import differing, error, failed, findings, run_of
@@ -58,7 +59,9 @@ def test_a_test_joins_the_steps_that_get_the_same_wrong_error(code, expected):
 def test_tests_that_fail_for_one_field_are_one_cause_with_that_fields_rank():
     wrong = {"api": "OffsetFetch", "mismatches": ("other values",), "sources": ("metadata",)}
     tests = [failed(name=f"behaviour.{one}/test_a", **wrong) for one in ("expiry", "markers")]
-    (finding,) = findings(*tests, failed(name="clients.commits/test_a[aiokafka]"))
+    (finding,) = findings(
+        *tests, failed(name="clients.commits/test_a[aiokafka]", shows={"OffsetFetch"})
+    )
     assert (finding["severity"], finding["failing_clients"]) == ("breaks clients", ["aiokafka"])
 
 
@@ -71,6 +74,64 @@ def test_tests_of_any_module_that_stop_at_the_same_request_are_one_cause(last):
     apis = "ListGroups", "ListGroups", "Fetch"
     tests = (failed(f"in {n}", f"a.b{n}/test_c", api=api, **last) for n, api in enumerate(apis))
     assert counts(*tests) == [2, 1]
+
+
+NULL = differing({"aborted_transactions": []}, {"aborted_transactions": None}, api="Fetch")
+
+
+def test_a_null_and_a_test_that_misses_the_fields_entries_are_one_cause_that_risks_data():
+    wrong = {"mismatches": ("other values",), "sources": ("aborted_transactions",)}
+    (finding,) = findings(NULL, failed(api="Fetch", actual={}, **wrong))
+    assert finding["severity"] == "risks data"
+    assert "which records are visible" in finding["why"]
+
+
+@pytest.mark.parametrize(
+    ("api", "expected"),
+    [("Fetch", [("breaks clients", 2)]), ("Produce", [("breaks clients", 1), ("detail", 1)])],
+)
+def test_a_null_breaks_clients_if_one_that_relies_on_its_api_fails(api, expected):
+    found = findings(NULL, failed(name="clients.a/test_b[librdkafka]", shows={api}))
+    assert [(one["severity"], one["count"]) for one in found] == expected
+
+
+def test_a_test_is_not_folded_into_a_lesser_cause_that_has_only_its_api():
+    test = failed(api="Fetch", actual={}, mismatches=("other values",))
+    lesser = differing({"high_watermark": 1}, {"high_watermark": 2}, api="Fetch")
+    assert [one["severity"] for one in findings(test, lesser)] == ["risks data", "breaks clients"]
+
+
+@pytest.mark.parametrize(
+    "slight",
+    [
+        differing({"base_offset": 1}, {"base_offset": 2}, marks={Harmless.CREATED_AT_ONCE}),
+        differing(*({"error_code": "INVALID_RECORD", "base_offset": n} for n in (-1, 0))),
+    ],
+    ids=["a harmless step", "beside an error"],
+)
+def test_a_slight_difference_in_its_field_does_not_lower_a_tests_rank(slight):
+    wrong = {"mismatches": ("other values",), "sources": ("base_offset",)}
+    assert (
+        findings(slight, failed(api="Produce", actual={}, **wrong))[0]["severity"] == "risks data"
+    )
+
+
+def test_a_test_joins_the_field_that_it_declares_whatever_its_name_and_failure_say():
+    step = differing({"base_offset": 1}, {"base_offset": 2})
+    named = {"name": "clients.idempotence/test_base_offset", "place": "at a.base_offset"}
+    assert counts(step, failed(**named)) == [1, 1]
+    assert counts(step, failed(name="clients.a/test_b", shows={"Produce.base_offset"})) == [2]
+
+
+def test_a_response_to_acks_0_is_blamed_on_produce_also_where_the_next_request_shows_it():
+    write = Exchange("Produce", 9, {"acks": 0}, None)
+    following = differing({}, "garbled: an answer to 1", api="ListOffsets", before=(write,))
+    answered = with_difference(differing("silent", {}, step="two"), request=write.request)
+    for checks in ([following], [following, answered]):
+        (finding,) = findings(*checks)
+        assert finding["title"] == "Produce: a request with acks=0 gets a response"
+        assert finding["severity"] == "breaks clients"
+    assert finding["example"]["api"] == "Produce"
 
 
 def test_a_cause_shows_the_earlier_writes_to_its_topic_and_no_others():

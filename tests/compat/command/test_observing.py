@@ -1,17 +1,31 @@
 """How the phases of one test become a check."""
 
+import re
 from pathlib import Path
 
 import pytest
+from confluent_kafka import KafkaError, KafkaException
 
 from kbroker.compat.command import pytest_checks
+from kbroker.compat.command.pytest_checks import SUITE
+from kbroker.compat.differential.scenarios import all_scenarios
+from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.marks import Unsent
 from kbroker.compat.raw import RawClient
+from kbroker.compat.reports.impact import leaf
 from kbroker.compat.reports.results import Field
+from kbroker.compat.reports.stock_clients import APIS
+from kbroker.compat.reports.tables import table
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.metadata import MetadataRequest
 
 
 def throw(error):
     raise error
+
+
+class TopicAuthorizationFailedError(RuntimeError):
+    errno = 29  # as in kafka-python and aiokafka
 
 
 def make_topic():
@@ -27,10 +41,12 @@ def coordinate():
 
 
 @pytest.fixture
-def observer(monkeypatch):
+def observer(monkeypatch, request):
     monkeypatch.setattr(RawClient, "latest", "of an earlier test")
     monkeypatch.setattr(pytest_checks, "SUITE", Path(__file__).parent)
-    return pytest_checks.Observer(None)
+    made = pytest_checks.Observer(None)
+    made.item = request.node
+    return made
 
 
 def observed(observer, call=int, teardown=int):
@@ -38,7 +54,9 @@ def observed(observer, call=int, teardown=int):
     observer._on_check = checks.append
     observer.pytest_runtest_logstart("compat/behaviour/test_fetch.py::test_a")
     for when, phase in (("setup", int), ("call", call), ("teardown", teardown)):
-        hook = observer.pytest_runtest_makereport(pytest.CallInfo.from_call(phase, when))
+        hook = observer.pytest_runtest_makereport(
+            observer.item, pytest.CallInfo.from_call(phase, when)
+        )
         list(hook)
     (check,) = checks
     return check
@@ -98,3 +116,46 @@ def test_a_failure_has_its_own_comparison_statement_and_last_request(
     (later,) = observed(observer, lambda: throw(AssertionError("x" * 9999))).differences
     assert (later.fields, later.mismatches, later.api) == ((), (), "")
     assert later.failure.count("x") < 2100
+
+
+@pytest.mark.parametrize(
+    ("error", "codes"),
+    [
+        (TopicAuthorizationFailedError(), ("NONE", "TOPIC_AUTHORIZATION_FAILED")),
+        (KafkaException(KafkaError(30)), ("NONE", "GROUP_AUTHORIZATION_FAILED")),
+        (AssertionError("a member said: NOT_COORDINATOR"), ("NONE", "NOT_COORDINATOR")),
+        (KafkaException(KafkaError(KafkaError._TIMED_OUT)), ()),
+        (OSError(3, "not an error of Kafka"), ()),
+    ],
+)
+def test_a_failure_has_the_error_code_that_a_stock_client_reports(observer, error, codes):
+    assert observed(observer, lambda: throw(error)).differences[0].codes == codes
+
+
+def test_a_wait_in_vain_has_the_codes_that_it_compared_and_keeps_its_key_in_baselines(observer):
+    def test():
+        comes_to(lambda: 0, ErrorCode.UNKNOWN_MEMBER_ID, timeout_s=0)
+
+    (found,) = observed(observer, test).differences
+    assert (found.codes, found.mismatches) == (("UNKNOWN_MEMBER_ID", "NONE"), ())
+
+
+@pytest.mark.shows("Fetch")
+@pytest.mark.marked(Unsent.BATCH)
+def test_a_failure_has_what_its_test_declares_unless_a_preparation_failed(observer):
+    (found,) = observed(observer, lambda: throw(OSError())).differences
+    assert (found.shows, found.marks) == ({"Fetch"}, {Unsent.BATCH})
+    (found,) = observed(observer, make_topic).differences
+    assert found.shows == found.marks == set()
+
+
+def test_each_term_of_a_test_or_a_feature_is_an_api_or_its_field_or_an_error():
+    text = "".join(path.read_text("utf-8") for path in SUITE.glob("*/test_*.py"))
+    terms = re.findall(r'"([^"]*)"', "".join(re.findall(r"mark\.shows\(([^)]*)", text)))
+    terms += [term for feature in table("features").values() for term in feature]
+    others = {"Produce.acks", "Fetch.max_bytes", "Fetch.codec", "CreateTopics.validate_only"}
+    others |= {one.name for one in all_scenarios()}
+    assert len(terms) > 50
+    for api, _, name in (term.partition(".") for term in set(terms) - others):
+        assert api in APIS
+        assert name in ErrorCode.__members__ or leaf(api, name) == name, (api, name)

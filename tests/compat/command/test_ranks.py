@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.compat.marks import Access, Harmless, Unsent
 from kbroker.compat.reports.impact import causes
 from kbroker.compat.reports.results import OTHER_VALUES, Difference, Field
 
@@ -77,31 +78,38 @@ def test_another_error_is_a_detail_only_if_clients_react_to_it_in_the_same_way()
 
 
 @pytest.mark.parametrize(
-    ("scenario", "step", "label"),
-    [
-        ("frames.a", "a", DETAIL),
-        ("fetch.odd_fields", "a", DETAIL),
-        ("a.b", "a partition twice", DETAIL),
-        ("offsets.ends_of_epochs", "v4 epoch 1", CLIENTS),
-        ("transactions.ends", "v4 abort of nothing", DETAIL),
-        ("transactions.ends", "v4 abort", CLIENTS),
-        ("idempotence.ids", "v4 wrong epoch", DETAIL),
-        ("transactions.partitions", "v4 nobody's", DETAIL),
-        ("metadata.auto_created", "v4 asked", DETAIL),
-        ("metadata.auto_created", "v4 asked again", CLIENTS),
-    ],
+    ("mark", "label"),
+    [(Unsent.FRAME, DETAIL), (Harmless.CREATED_AT_ONCE, DETAIL), (Unsent.NOTHING, CLIENTS)],
 )
-def test_a_step_that_stock_clients_do_not_rely_on_is_a_detail(scenario, step, label):
-    assert of_codes("Fetch", "NONE", "INVALID_REQUEST", name=f"{scenario}/A", step=step) == label
+def test_a_step_that_stock_clients_do_not_rely_on_is_a_detail(mark, label):
+    assert of_codes("Fetch", "NONE", "INVALID_REQUEST", marks={mark}) == label
+
+
+def test_the_name_of_a_step_does_not_change_its_rank():
+    found = of_codes("Fetch", "NONE", "INVALID_REQUEST", name="twice.a/A", step="a topic twice")
+    assert found == CLIENTS
 
 
 def test_wording_stays_wording_in_a_harmless_step():
-    assert rank("twice.a/A", api="Produce", fields=(Field("error_message", "a", "b"),)) == WORDING
+    wording = (Field("error_message", "a", "b"),)
+    assert rank(api="Produce", fields=wording, marks={Unsent.TWICE}) == WORDING
 
 
-@pytest.mark.parametrize("failure", ["no resource_type=32 here", "3 bytes follow it"])
-def test_a_preparation_that_stock_clients_do_not_need_is_a_detail(failure):
-    assert rank(failure=failure, is_preparation=True) == DETAIL
+@pytest.mark.parametrize(
+    ("failure", "kind", "label"),
+    [("no", 32, DETAIL), ("3 bytes follow it", 2, DETAIL), ("no", 2, CLIENTS)],
+)
+def test_a_preparation_that_stock_clients_do_not_need_is_a_detail(failure, kind, label):
+    assert rank(failure=failure, request={"resource_type": kind}, is_preparation=True) == label
+
+
+def test_a_scenario_of_logins_that_stops_has_a_cause_although_it_has_no_field():
+    assert rank(failure="no", is_preparation=True, marks={Access.NO_LOGIN}) == CLIENTS
+
+
+def test_a_request_that_is_served_before_the_login_risks_data():
+    served = {"fields": (Field("", "closed", {}),), "actual": {"error_code": "NONE"}}
+    assert rank(**served, marks={Access.NO_LOGIN}) == DATA
 
 
 def test_a_test_with_other_values_is_ranked_by_its_subject():
@@ -214,6 +222,8 @@ def test_more_than_kafka_returns_is_a_detail_if_it_fails_the_whole_request(codes
         ("Produce", "acks", -1, -2),
         ("Produce", "crc", "right", "wrong"),
         ("JoinGroup", "group_id", "a", ""),
+        ("Produce", "attributes", 4, 5),
+        ("Fetch", "topics", [{"topic": "a"}, {"topic": "b"}], [{"topic": "a"}, {"topic": "a"}]),
     ],
 )
 def test_only_a_request_that_stock_clients_send_can_break_them(api, name, sent, unsent):

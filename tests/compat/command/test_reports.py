@@ -12,6 +12,7 @@ from xml.etree import ElementTree
 import pytest
 
 from kbroker.compat.compare import ABSENT, NOTE
+from kbroker.compat.marks import Harmless, Unsent
 from kbroker.compat.reports import SUFFIXES, conclude
 from kbroker.compat.reports.baseline import BaselineError, read_baseline
 from kbroker.compat.reports.document import EXAMPLES_MAX, document_of
@@ -118,7 +119,7 @@ def test_the_manual_names_every_key_of_the_json():
         (error("INVALID_RECORD", "CORRUPT_MESSAGE"), "breaks clients", "a client retries"),
         (error("INVALID_RECORD", "INVALID_REQUEST"), "detail", "fails the call"),
         (error("UNKNOWN_SERVER_ERROR", "NONE"), "detail", "fails internally"),
-        (error("NONE", "INVALID_RECORD", name="boundaries.there"), "detail", "do not send"),
+        (error("NONE", "INVALID_RECORD", marks={Unsent.EXTREME}), "detail", "do not send"),
         (differing({"base_offset": 1}, {"base_offset": 2}), "risks data", "wrong offset"),
         (differing({"base_offset": 1}, {"base_offset": 2}, after="x"), "detail", "only follow"),
         (differing({"record_errors": None}, {"record_errors": []}), "detail", "null from empty"),
@@ -142,14 +143,18 @@ def test_the_manual_names_every_key_of_the_json():
         (error("PRODUCER_FENCED", "NONE", after="x"), "risks data", "only follow"),
         (error("OUT_OF_ORDER_SEQUENCE_NUMBER", "NONE", after="x"), "detail", "only follow"),
         (differing({}, "silent", name="frames.pipelined"), "breaks clients", "times out"),
-        (error("NONE", "CORRUPT_MESSAGE", api="Fetch", name="fetch.limits"), "breaks clients", ""),
         (
-            differing({"records": [1]}, {"records": []}, api="Fetch", name="fetch.limits"),
+            error("NONE", "CORRUPT_MESSAGE", api="Fetch", marks={Harmless.AMOUNT}),
+            "breaks clients",
+            "",
+        ),
+        (
+            differing({"records": [1]}, {"records": []}, api="Fetch", marks={Harmless.AMOUNT}),
             "risks data",
             "other records",
         ),
         (
-            differing({"records": [1, 2]}, {"records": [1]}, api="Fetch", name="fetch.limits"),
+            differing({"records": [1, 2]}, {"records": [1]}, api="Fetch", marks={Harmless.AMOUNT}),
             "detail",
             "leaves open",
         ),
@@ -160,20 +165,29 @@ def test_the_manual_names_every_key_of_the_json():
         ),
         (differing("silent", {}), "detail", "Kafka does not respond"),
         (differing({}, "garbled: too short"), "breaks clients", "cannot decode"),
-        (differing("00", "01"), "detail", "encoded otherwise"),
+        (differing("00", "01"), "detail", "encoded differently"),
         (differing({"a": 1}, {"a": 2}, api=NOTE), "detail", "another state"),
         (error("INVALID_REQUEST", "NONE"), "detail", "told of a success"),
-        (error("NONE", "INVALID_RECORD", name="twice.a", step="a whole"), "breaks clients", ""),
+        (
+            error("NONE", "INVALID_RECORD", marks={Unsent.TWICE, Unsent.NOTHING}),
+            "breaks clients",
+            "",
+        ),
         (
             differing({"topics": [["NONE"]]}, {"topics": [["INVALID_REQUEST"]]}, api="Metadata"),
             "breaks clients",
             "Kafka accepts is refused",
         ),
         (failed(is_preparation=True), "breaks clients", "An ordinary request"),
-        (failed(name="a.b/test_api_versions_lists_kafkas_apis"), "detail", "another version"),
+        (failed(mismatches=(OTHER_VALUES,), marks={Harmless.OTHER_VERSIONS}), "detail", "another"),
+        (failed(marks={Harmless.OTHER_VERSIONS}), "breaks clients", "compared no values"),
         (failed(name="a.b/test_x", mismatches=(OTHER_VALUES,)), "breaks clients", "misbehave"),
         (
-            failed(fields=(Field("", "-1", "0"),), actual={"error_code": "INVALID_RECORD"}),
+            failed(
+                fields=(Field("", "-1", "0"),),
+                mismatches=(OTHER_VALUES,),
+                actual={"error_code": "INVALID_RECORD"},
+            ),
             "detail",
             "Kafka returns -1",
         ),
@@ -244,7 +258,7 @@ def test_the_summary_shows_a_finding_with_its_values_and_ends_with_the_counts(wr
 
 def test_differences_with_one_cause_are_one_finding_and_the_gravest_come_first():
     wording = [differing({"error_message": "a"}, {"error_message": f"{n}"}) for n in range(300)]
-    odd = error("PRODUCER_FENCED", "NONE", name="twice.there")
+    odd = error("PRODUCER_FENCED", "NONE", name="twice.there", marks={Unsent.TWICE})
     found = findings(
         *wording, error("NONE", "INVALID_RECORD", step="two"), odd, error("PRODUCER_FENCED", "NONE")
     )

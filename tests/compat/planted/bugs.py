@@ -216,6 +216,26 @@ def aborted_transactions_are_not_listed(call):
         one.aborted_transactions = one.aborted_transactions and []
 
 
+@bug("Fetch", "made up", DATA, "aborted_transactions")
+def aborted_transactions_are_always_null(call):
+    yield
+    for one in each(call.response, FETCHED):
+        one.aborted_transactions = None
+
+
+@bug("Fetch", "made up", CLIENTS, "Fetch: records is null")
+def a_fetch_without_records_has_null(call):
+    yield
+    for one in each(call.response, FETCHED):
+        one.records = one.records or None
+
+
+@bug("Produce", "made up", CLIENTS, "Produce: a request with acks=0 gets a response")
+def a_write_with_acks_0_gets_a_response(call):
+    call.request.acks = call.request.acks or 1
+    yield
+
+
 @bug("InitProducerId", "Tansu", DETAIL, "NONE instead of INVALID_TRANSACTION_TIMEOUT")
 def any_long_transaction_timeout_is_accepted(call):
     call.request.transaction_timeout_ms = min(call.request.transaction_timeout_ms, 900_000)

@@ -22,6 +22,14 @@ OLD = {
 # are in the newest versions.
 OF_OLD_VERSIONS = "ApiVersions: (max_version|api_keys)|Apache Kafka fails internally"
 NEEDS_DISPOSABLE = "a_user_has_only_one_mechanism"
+# These hide other bugs, or stall the tests of clients. Each is planted alone, for these checks.
+ALONE = {
+    "aborted_transactions_are_always_null": (
+        *("transactions.records", "behaviour.read_committed", "clients.transactions"),
+    ),
+    "a_fetch_without_records_has_null": ("fetch.offsets", "clients.transactions"),
+    "a_write_with_acks_0_gets_a_response": ("produce.no_acks", "behaviour.produce_limits"),
+}
 
 
 @pytest.fixture
@@ -57,9 +65,15 @@ def test_an_ignored_validate_only_is_one_cause_that_shows_the_dry_run(causes_of)
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("name", ALONE)
+def test_a_bug_with_slight_and_grave_symptoms_is_one_grave_cause(causes_of, name):
+    causes_of([name], {}, "--request-timeout=5", *checks(*ALONE[name]))
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("newest", [{}, OLD], ids=["new versions", "old versions"])
 def test_each_of_many_bugs_in_one_broker_is_one_cause(causes_of, newest):
-    causes_of([name for name in BUGS if name != NEEDS_DISPOSABLE], newest)
+    causes_of([name for name in BUGS if name not in (NEEDS_DISPOSABLE, *ALONE)], newest)
 
 
 @pytest.mark.full

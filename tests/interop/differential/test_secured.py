@@ -8,10 +8,11 @@ from kbroker.compat.apache import chosen
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.differential.recording import read
 from kbroker.compat.differential.report import as_text
-from kbroker.compat.differential.run import compare_with_recording
+from kbroker.compat.differential.run import by_name, compare_with_recording
 from kbroker.compat.differential.scenarios import secured_scenarios
 from kbroker.compat.differential.scenarios.secured.rights import LOGINS, NOT_AT_CONTROLLER
 from kbroker.compat.differential.secured import recorded_secured, secured_broker
+from kbroker.compat.marks import Access
 
 
 @pytest.mark.skipif(not recorded_secured(chosen()).exists(), reason="this release is not recorded")
@@ -25,6 +26,10 @@ def test_every_api_is_authorized_and_throttled_as_in_apache_kafka(tmp_path):
         broker.wipe()
     assert not run.report.differences, as_text(run.report)
     assert not run.report.lacking, "python -m kbroker.compat.differential record --secured"
+    for name, observed in run.right.items():
+        both = [by_name(one.transcript) for one in (run.left[name], observed)]
+        kept = [{key for key in one if Access.LEFT_OUT in one[key].marks} for one in both]
+        assert kept[0] & both[1].keys() == kept[1], "the recording has other marks; renew it"
     sent = {entry.step for entry in run.right["rights.nothing_user"].transcript}
     for where, apis in (("", apis_of(chosen())), ("controller ", controller_apis_of(chosen()))):
         left_out = (*LOGINS, *NOT_AT_CONTROLLER) if where else LOGINS

@@ -28,6 +28,7 @@ from kbroker.compat.differential.secured import (
 )
 from kbroker.compat.differential.topic_requests import make_topic
 from kbroker.compat.guard import Unsafe
+from kbroker.compat.marks import Access
 from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_acls import CreateAclsRequest
@@ -44,6 +45,13 @@ if TYPE_CHECKING:
 
 PREFIXED = {"pattern_type": PatternType.PREFIXED}
 DENY = {"permission_type": Permission.DENY}
+# Kafka added these values and validations over time, without a new version of CreateAcls.
+LATER_VALUES: dict[str, Sequence[object]] = {
+    "operation": (13, 14, 15),
+    "resource_type": (7,),
+    "principal": ("", "alice"),
+    "host": ("",),
+}
 
 
 def reading(name: str, user: str, **changes: Any) -> Acl:
@@ -60,7 +68,7 @@ def reading(name: str, user: str, **changes: Any) -> Acl:
     return acl._replace(**changes)
 
 
-@scenario(CreateAclsRequest)
+@scenario(CreateAclsRequest, marks=[Access.NO_USERS])
 def created(peer: Peer) -> None:
     good = reading(peer.name("t"), peer.name("u"))
     values: dict[str, Sequence[Any]] = {
@@ -87,15 +95,18 @@ def created(peer: Peer) -> None:
         for value in values[field]:
             request = creation_request([good, good._replace(**{field: value}), good])
             peer.probe(f"v{version} {field}={value}", request, version)
+            if value in LATER_VALUES.get(field, ()) or (field == "host" and "/" in value):
+                peer.mark(Access.LEFT_OUT)
     await_metadata(peer)
     peer.probe(
         "stored",
         build(DescribeAclsRequest, 3, acl_filter(principal_filter=good.principal, host_filter="*")),
         3,
     )
+    peer.mark(Access.LEFT_OUT)  # it needs every earlier step, and the guard withholds some
 
 
-@scenario(DescribeAclsRequest, DeleteAclsRequest)
+@scenario(DescribeAclsRequest, DeleteAclsRequest, marks=[Access.NO_USERS, Access.SHARED])
 def filtered(peer: Peer) -> None:
     user, name = peer.name("u"), peer.name("ab")
     acls = [
@@ -181,7 +192,8 @@ def combined(peer: Peer) -> None:
     }
     with closing(User.of(peer, who)) as user:
         for step, acls in cases.items():
-            if is_foreign() and step.startswith("from "):
+            names_a_host = acls[0].host != "*"
+            if is_foreign() and names_a_host:
                 continue  # we do not know which address the broker sees
             try:
                 add_acls(peer, acls)
@@ -194,6 +206,8 @@ def combined(peer: Peer) -> None:
             )
             is_refused = producer.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED
             peer.note(step, [topic.error_code, topic.topic_authorized_operations, is_refused])
+            if names_a_host:
+                peer.mark(Access.LEFT_OUT)
             revoke(peer, who)
 
 

@@ -15,6 +15,7 @@ from kbroker.compat.differential.secured import (
     User,
     is_foreign,
 )
+from kbroker.compat.marks import Access
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest
@@ -23,13 +24,16 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
     from kbroker.wire.message import Message
 
+# On other brokers, behaviour/test_logins.py tests these.
+OF_A_LOGIN = (ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
 
-@scenario(SaslHandshakeRequest)
+
+@scenario(SaslHandshakeRequest, marks=[Access.NO_LOGIN])
 def at_a_broker(peer: Peer) -> None:
     _send_in_each_state(peer, BROKER_LOGIN)
 
 
-@scenario(SaslHandshakeRequest)
+@scenario(SaslHandshakeRequest, marks=[Access.LEFT_OUT])
 def at_a_controller(peer: Peer) -> None:
     _send_in_each_state(peer, CONTROLLER_LOGIN)
 
@@ -58,6 +62,7 @@ def _newest_versions(peer: Peer, listener: str) -> dict[int, int]:
 def _send_in_each_state(peer: Peer, listener: str) -> None:
     served = _newest_versions(peer, listener)
     peer.note("APIs", {API_TABLE[key].name: served[key] for key in sorted(served)})
+    peer.mark(Access.LEFT_OUT)
     for state, before in _states().items():
         with closing(User.of(peer, "", listener)) as stranger:
             # Each refusal is delayed, so all requests are sent before the first response is read.
@@ -76,3 +81,5 @@ def _send_in_each_state(peer: Peer, listener: str) -> None:
                 )
             for each in pending:
                 each.outcome()
+                if each.api_key in OF_A_LOGIN:
+                    peer.mark(Access.LEFT_OUT)

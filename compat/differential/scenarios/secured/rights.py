@@ -37,6 +37,7 @@ from kbroker.compat.differential.secured import (
 )
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic
 from kbroker.compat.differential.transactional_producer import await_transactions
+from kbroker.compat.marks import Access
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
@@ -73,6 +74,7 @@ AT_EVERY_VERSION = ("nothing", "everything")
 SEE_ALL_GROUPS = ("cluster_describe", "cluster_alter", "cluster_delete")
 # Kafka's controller advertises these two, but has no handler for them. kbroker serves them.
 NOT_AT_CONTROLLER = (ApiKey.DESCRIBE_DELEGATION_TOKEN, ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS)
+AUTO_CREATING = (2, 3)  # the Metadata requests that name missing topics
 LOGINS = (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
 # Kafka prints the whole request there, with its connection and its buffers.
 REQUEST_TEXT = re.compile(r"Request .* (needs \w+ permission\.|is not authorized\.)", re.DOTALL)
@@ -100,6 +102,7 @@ def _run_scenario(profile: str, peer: Peer) -> None:
                 _send(user, peer, key, version, table.get(ApiKey(key)), "")
     if is_foreign():
         return  # its controller is out of reach
+    reachable = len(peer.transcript)
     await_metadata(peer)
     with closing(User.of(peer, user.user, CONTROLLER_LOGIN)) as user:
         del table[ApiKey.FETCH], table[ApiKey.DESCRIBE_CLUSTER]  # other APIs at a controller
@@ -115,6 +118,7 @@ def _run_scenario(profile: str, peer: Peer) -> None:
                 "controller ",
             )
     _look_at_changes(peer, names)
+    peer.mark(Access.LEFT_OUT, since=reachable)
 
 
 def _user_of(peer: Peer, profile: str) -> str:
@@ -158,6 +162,8 @@ def _send(
     sees_all_groups = any(user.user == _user_of(peer, profile) for profile in SEE_ALL_GROUPS)
     for number, request in enumerate(sent):
         user.probe(f"{where}{api.name} v{version} #{number}", request, version)
+        if key == ApiKey.METADATA and number in AUTO_CREATING:
+            peer.mark(Access.AUTO_CREATING)
         answer = _comparable(peer.transcript[-1].answer, user, peer)
         if not isinstance(answer, dict):
             continue
@@ -219,12 +225,12 @@ def _look_at_changes(peer: Peer, names: Names) -> None:
     )
 
 
-# The suffix keeps one name from being a prefix of another, whose topics `ask_own` would list.
-globals().update(
-    {
-        profile: Scenario(
-            f"rights.{profile}_user", (CreateAclsRequest,), partial(_run_scenario, profile)
-        )
-        for profile in PROFILES
-    }
-)
+def _scenario(profile: str) -> Scenario:
+    is_shared = any(kind is AclResource.CLUSTER for kind, _ in PROFILES[profile])
+    marks = frozenset((Access.REFUSALS, Access.SHARED) if is_shared else (Access.REFUSALS,))
+    # The suffix keeps one name from being a prefix of another, whose topics `ask_own` would list.
+    name = f"rights.{profile}_user"
+    return Scenario(name, (CreateAclsRequest,), partial(_run_scenario, profile), marks=marks)
+
+
+globals().update({profile: _scenario(profile) for profile in PROFILES})

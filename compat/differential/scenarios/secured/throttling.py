@@ -13,6 +13,7 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.secured import USERS, User, add_acls, await_metadata, build
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic, produce_request
 from kbroker.compat.kit import request_for
+from kbroker.compat.marks import Access
 from kbroker.wire.messages.alter_client_quotas import (
     AlterClientQuotasRequest,
     AlterClientQuotasResponse,
@@ -27,6 +28,8 @@ from .acls import reading
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
     from kbroker.wire.message import Message
+
+MARKS = [Access.LEFT_OUT]
 
 
 def set_quota(peer: Peer, entity: Entity, **values: float | None) -> None:

@@ -11,6 +11,7 @@ from kbroker.compat.differential.rights_requests import PRODUCER, TIMEOUT
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.secured import User, add_acls, build, user_name
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, batch
+from kbroker.compat.marks import Access
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_acls import CreateAclsRequest
@@ -30,6 +31,7 @@ FIRST_WITH_IDS = {
     ApiKey.SHARE_FETCH: 1,
     ApiKey.SHARE_ACKNOWLEDGE: 1,
 }
+MARKS = [Access.REFUSALS]
 
 
 @scenario(CreateAclsRequest)

@@ -1,0 +1,60 @@
+"""What a scenario, a step or a test declares about itself, so that its differences are fair.
+
+A scenario has marks from `@scenario(marks=...)` or its module's MARKS, a step from `peer.mark`,
+and a test from `@pytest.mark.marked`. Reports print the values, and nothing else reads them.
+"""
+
+from __future__ import annotations
+
+from enum import Enum
+
+
+class Mark(Enum):
+    """The base of all marks."""
+
+
+class Unsent(Mark):
+    """What no stock client puts into a request. `impact.toml` has what a request itself shows."""
+
+    TWICE = "an entry named twice"
+    EXTREME = "extreme values"
+    FRAME = "a malformed frame"
+    BATCH = "a malformed batch"
+    NO_HANDSHAKE = "a SASL token without a handshake"
+    NO_TRANSACTION = "a producer id or epoch, and no transactional id"
+    OTHERS_PRODUCER = "the producer id of another transactional id"
+    LATER_EPOCH = "an epoch that the broker never gave out"
+    CURSOR = "a cursor that the broker never gave out"
+    NOTHING = ""  # for a valid request in a scenario of odd ones
+
+
+class Harmless(Mark):
+    """Why a difference is at most a detail. In a test, this covers only values that differ."""
+
+    EMPTY_TRANSACTION = "That cannot happen in this step, whose transaction is empty."
+    OTHER_VERSIONS = "Clients use another version, or do without the API."
+    OTHER_ENTRIES = "Clients look up the entry of ApiVersions, and ignore others."
+    EARLY_FETCH = "A fetch that returns early only makes the consumer ask again."
+    AMOUNT = "The protocol leaves open how much a fetch returns within its limits."
+    CREATED_AT_ONCE = "The protocol allows both: a new topic at once, or an error and a retry."
+
+
+class Newer(Mark):
+    """A rule that Kafka added without a version of its own. See `command/predating.py`."""
+
+    VERIFICATION = "the verification of transactional writes (KIP-890)"
+    CAPPED_MIN_ISR = "capping min.insync.replicas at the replication factor (KIP-966)"
+    SPECIAL_TIMESTAMPS = "the refusal of unknown special timestamps"
+    CLIENT_METRICS = "the configs of client metrics (KIP-714)"
+    ENDPOINT_TYPES = "endpoint types (KIP-919), which kafka-python expects"
+
+
+class Access(Mark):
+    """How `kbroker compat` treats a scenario or a step of logins and ACLs."""
+
+    LEFT_OUT = "needs the recorded broker's settings, listeners or release"
+    NO_USERS = "needs no user but the run's own"
+    SHARED = "it sets ACLs on the cluster or on all topics"
+    REFUSALS = "other scenarios compare all but its refusals"
+    AUTO_CREATING = "needs the right to create topics, if the broker creates them"
+    NO_LOGIN = "its requests come before the login, and any way to refuse them will do"
