@@ -50,11 +50,12 @@ class Newer(Mark):
 
 
 class Access(Mark):
-    """How `kbroker compat` treats a scenario or a step of logins and ACLs."""
+    """How `kbroker compat` treats a scenario, a step or a test of logins and ACLs."""
 
     LEFT_OUT = "needs the recorded broker's settings, listeners or release"
     NO_USERS = "needs no user but the run's own"
     SHARED = "it sets ACLs on the cluster or on all topics"
     REFUSALS = "other scenarios compare all but its refusals"
     AUTO_CREATING = "needs the right to create topics, if the broker creates them"
+    KEEPS_OUT = "if this test's assertion fails, a client without a valid login is served"
     NO_LOGIN = "its requests come before the login, and any way to refuse them will do"

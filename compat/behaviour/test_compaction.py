@@ -176,6 +176,7 @@ def test_a_stock_consumer_reads_across_compaction_gaps(
     assert seen == CASES["gzip"].stays
 
 
+@pytest.mark.shows("Fetch.aborted_transactions")
 def test_after_compaction_an_aborted_record_is_hidden_and_has_replaced_no_other(
     cleaning_broker: Broker, cleaning: RawClient, transactions: int, unique: Callable[[str], str]
 ) -> None:

@@ -16,6 +16,7 @@ from kbroker.compat.access import create_user, delete_users
 from kbroker.compat.behaviour.release import require
 from kbroker.compat.behaviour.topic_requests import assert_error
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
+from kbroker.compat.marks import Access
 from kbroker.compat.raw import ConnectionClosed, RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
@@ -143,6 +144,7 @@ def test_a_wrong_password_is_refused(
 
 
 @pytest.mark.parametrize("handshake", [0, 1])
+@pytest.mark.marked(Access.KEEPS_OUT)
 def test_a_connection_is_not_served_after_a_wrong_scram_proof(
     broker: Broker, stranger: RawClient, unique: Callable[[str], str], handshake: int
 ) -> None:

@@ -54,8 +54,7 @@ NEED_ONE_BROKER = (
 # These run, and only a difference is not judged.
 SEE_OTHER_BROKERS = (
     r"Quorum|CreateTopics|CreatePartitions|Reassignments|ElectLeaders|^(behaviour\.)?topics"
-    r"|^behaviour\.cluster|describes_the_cluster|every_find_coordinator|outside_its_bounds"
-    r"|invalid_admin_requests"
+    r"|^behaviour\.cluster|describes_the_cluster|invalid_admin_requests"
 )
 # Kafka verifies concurrent transactional writes together, and the version of the first selects the
 # error of all. A behaviour test retries, and so can tell the two apart.

@@ -91,6 +91,14 @@ class Cause:
         return replace(self, severity=Severity.DETAIL, why=why, is_lowered=True)
 
 
+SERVED_WITHOUT_A_LOGIN = Cause(
+    Severity.DATA,
+    "Requests are served without a valid login",
+    "A client without a valid login can read or change data.",
+    "no login",
+)
+
+
 def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | None]]:
     """Return a difference's causes, each with its field. Beside another error, no field counts."""
     if difference.place == BROKER_FAILS:
@@ -101,6 +109,8 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
         return [(_of_odd_request(crash, odd) if odd else crash, None)]
     if Access.NO_LOGIN in difference.marks and difference.fields:
         return [(_before_the_login(difference), field) for field in difference.fields]
+    if Access.KEEPS_OUT in difference.marks and difference.raised == "AssertionError":
+        return [(SERVED_WITHOUT_A_LOGIN, None)]
     found = _causes(check_id, difference)
     if served := [field for cause, field in found if _lets_in(cause)]:
         why = "A client without the right, or without a valid login, can read or change data."
@@ -121,8 +131,7 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
 def _before_the_login(difference: Difference) -> Cause:
     """Return the same cause for every API, since a broker checks the login in one place."""
     if error_codes(difference.actual) == {"NONE"}:
-        why = "A client without a valid login can read or change data."
-        return Cause(Severity.DATA, "Requests are served before the login", why, "no login")
+        return SERVED_WITHOUT_A_LOGIN
     why = "Stock clients do not send them. Make sure that the broker does not process them."
     title = "Requests before the login get an unrelated response"
     return Cause(Severity.DETAIL, title, why, "refusals before the login")

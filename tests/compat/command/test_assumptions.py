@@ -187,7 +187,7 @@ def test_a_check_that_needs_one_broker_does_not_start_in_a_cluster(name):
 
 def test_a_check_that_sees_other_brokers_runs_in_a_cluster_and_is_excused():
     apis = "DescribeQuorum CreateTopics CreatePartitions ListPartitionReassignments ElectLeaders"
-    tests = "describes_the_cluster every_find_coordinator outside_its_bounds invalid_admin_requests"
+    tests = "describes_the_cluster invalid_admin_requests"
     names = [f"a.b/{api}/v1" for api in apis.split()] + [f"a.b/test_{t}" for t in tests.split()]
     found = doubts(nodes=TWO_NODES)
     for name in (*names, "topics.a/A", "behaviour.topics/test_a", "behaviour.cluster/test_a"):

@@ -107,6 +107,11 @@ def test_a_scenario_of_logins_that_stops_has_a_cause_although_it_has_no_field():
     assert rank(failure="no", is_preparation=True, marks={Access.NO_LOGIN}) == CLIENTS
 
 
+@pytest.mark.parametrize(("raised", "label"), [("AssertionError", DATA), ("TimeoutError", CLIENTS)])
+def test_a_connection_that_is_served_after_a_failed_login_risks_data(raised, label):
+    assert rank(failure="no", raised=raised, marks={Access.KEEPS_OUT}) == label
+
+
 def test_a_request_that_is_served_before_the_login_risks_data():
     served = {"fields": (Field("", "closed", {}),), "actual": {"error_code": "NONE"}}
     assert rank(**served, marks={Access.NO_LOGIN}) == DATA
