@@ -120,7 +120,9 @@ class Observer:
         place = f"in {helper or own[-1].name}" if is_preparation else f"at {statements[0][:200]}"
         calls = (f"{entry.name}: {text}" for entry, text in zip(own, statements, strict=True))
         exchange: dict[str, Any] = {}
-        if RawClient.latest is not None:
+        assert self._check is not None
+        # In a stock client's test, raw requests only prepare.
+        if RawClient.latest is not None and (is_preparation or self._check.area != "clients"):
             request, version, response = RawClient.latest
             exchange = {
                 "api": API_TABLE[request.API_KEY or 0].name,

@@ -355,7 +355,7 @@ def _evidence(test: Symptom, step: Symptom) -> Evidence:
     """Return how well a step explains a failed test."""
     failed, api = test.difference, step.difference.api
     is_of_api = failed.api in (api, "")  # the suite does not see a stock client's requests
-    if step.odd not in ("", test.odd) and step.codes != test.codes:
+    if step.odd not in ("", test.odd) and not (step.codes and step.codes == test.codes):
         return Evidence.NONE
     if step.is_null_or_empty and test.is_null_or_empty:
         return Evidence.SAME_FIELD if api in (failed.api, *failed.shows) else Evidence.NONE
