@@ -84,6 +84,7 @@ def alter(
     return answer.error_code, answer.error_message
 
 
+@pytest.mark.shows("DescribeConfigs.configs")
 def test_every_topic_config_has_its_value_type_and_source(raw: RawClient, topic: str) -> None:
     # An older broker has other keys, which the scenarios compare one by one.
     require(raw, ProduceRequest, versions(ProduceRequest)[-1])
@@ -135,6 +136,7 @@ def test_every_describe_configs_version_returns_the_requested_key(
     assert config.config_type == (TYPES.index("LONG") + 1 if version >= 3 else 0)
 
 
+@pytest.mark.shows("DescribeConfigs.configs")
 def test_documentation_is_given_when_asked(raw: RawClient, topic: str) -> None:
     documented, plain = ask(raw, topic, documentation=True).configs, ask(raw, topic).configs
     assert len(documented) == len(plain) > 0
@@ -240,6 +242,7 @@ def await_value(raw: RawClient, topic: str, key: str, value: str) -> DescribeCon
     return one(raw, topic, key)
 
 
+@pytest.mark.shows("DescribeConfigs.configs")
 def test_a_broker_describes_its_own_configs_and_refuses_other_broker_ids(
     raw: RawClient, topic: str
 ) -> None:

@@ -54,6 +54,7 @@ def five(raw: RawClient, unique: Callable[[str], str]) -> tuple[str, bytes]:
 
 
 @pytest.mark.parametrize("offset", [0, 1, 3, 4, 6, 19])
+@pytest.mark.shows("Fetch.records")
 def test_an_offset_inside_a_batch_gives_the_whole_batch(
     raw: RawClient, five: tuple[str, bytes], offset: int
 ) -> None:

@@ -82,7 +82,7 @@ def test_aiokafka_describes_topic_configs(broker: Broker, new_topic: Callable[..
     run(broker, work)
 
 
-@pytest.mark.shows("DescribeCluster", "Metadata")
+@pytest.mark.shows("DescribeCluster", "DescribeCluster.controller_id", "Metadata.brokers")
 def test_aiokafka_describes_the_cluster(broker: Broker) -> None:
     async def work(admin: Any) -> None:
         cluster = await admin.describe_cluster()

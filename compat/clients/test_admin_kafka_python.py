@@ -115,7 +115,7 @@ def test_alters_configs_incrementally(admin: Any, new_topic: Callable[..., str])
     comes_to(modified, {"cleanup.policy": "compact", "max.message.bytes": "5000"})
 
 
-@pytest.mark.shows("DescribeCluster", "Metadata")
+@pytest.mark.shows("DescribeCluster", "DescribeCluster.controller_id", "Metadata.brokers")
 @pytest.mark.marked(Newer.ENDPOINT_TYPES)
 def test_kafka_python_describes_the_cluster(admin: Any, broker: Broker) -> None:
     cluster = admin.describe_cluster()

@@ -116,7 +116,7 @@ def test_alters_configs_incrementally(admin: AdminClient, new_topic: Callable[..
     assert alter("retention.ms", "soon", AlterConfigOpType.SET) == "INVALID_CONFIG"
 
 
-@pytest.mark.shows("DescribeCluster", "Metadata")
+@pytest.mark.shows("DescribeCluster", "DescribeCluster.controller_id", "Metadata.brokers")
 def test_librdkafka_describes_the_cluster(admin: AdminClient, broker: Broker) -> None:
     cluster = admin.describe_cluster(request_timeout=TIMEOUT_S).result(TIMEOUT_S)
     assert cluster.cluster_id

@@ -44,7 +44,9 @@ OF_STATE = re.compile(
     r"UNKNOWN_(?!SERVER)|EXISTS|SEQUENCE|GENERATION|REBALANCE|EPOCH|FENCED|STATE|RANGE|NOT_FOUND"
     r"|EMPTY|INVALID_PARTITIONS|UNSTABLE|CONCURRENT|SUBSCRIBED"
 )
-STATELESS = re.compile(r"_ms$|operations|host|port|_type$|crc|attributes|Produce.log_start")
+STATELESS = re.compile(
+    r"_ms$|operations|host|port|_type$|crc|attributes|session_id|Produce.log_start"
+)
 OF_THE_LOG = re.compile(r"offset$|watermark|^records")  # any other write to the log moves these
 SUCCESSES = {"NONE", "MEMBER_ID_REQUIRED"}
 ALREADY_DONE = {"TOPIC_ALREADY_EXISTS", "INVALID_PARTITIONS"}
@@ -316,7 +318,8 @@ def _join_overlapping(steps: Sequence[Symptom]) -> None:
         for other in kept:
             common = len(places[key] & places[other])
             # A field that is wrong in every response shares steps with all others by chance.
-            is_telling = ranks[other] is Severity.DATA or 2 * common > len(places[other])
+            is_of_data = ranks[other] is Severity.DATA and not STATELESS.search(groups[key][0].name)
+            is_telling = is_of_data or 2 * common > len(places[other])
             if is_telling and 2 * common > len(places[key]) and not groups[other][0].cause.clients:
                 for one in groups[key]:
                     one.key = other
@@ -375,11 +378,10 @@ def _evidence(test: Symptom, step: Symptom) -> Evidence:
         return Evidence.DECLARED
     # The API alone says too little to make a test less grave.
     is_grave = step.cause.severity <= min(test.cause.severity, Severity.CLIENTS)
-    if failed.api:  # it would have seen an error, or the field
-        is_related = is_of_api and not (test.terms or step.codes or failed.is_preparation)
-        is_related = is_related and isinstance(failed.actual, dict) and bool(step.name)
+    if failed.api:  # it would have seen an error or a wrong value, but an entry may be missing
+        is_related = is_of_api and not (failed.mismatches or failed.codes) and _is_of_entries(step)
     else:
-        is_related = api in failed.shows
+        is_related = api in failed.shows and (step.cause.term or api).startswith(api)
     return Evidence.SAME_API if is_grave and is_related else Evidence.NONE
 
 
@@ -389,11 +391,13 @@ def _has_same_error(test: Symptom, step: Symptom) -> bool:
         is_unanswered = test.difference.api and not isinstance(test.difference.actual, dict)
         return bool(is_unanswered and step.field and not step.field.path)
     expected, actual = step.codes
-    if not test.codes or not test.difference.api:
-        return expected == "NONE" and actual in errors_met(test.difference)
+    if expected == "NONE":
+        return actual in (test.codes[1:] or errors_met(test.difference))
+    if not test.codes:
+        return False
     if expected in VAGUE:
         return step.codes == test.codes and step.odd == test.odd
-    is_missed = expected == test.codes[0] != "NONE" and bool(SUCCESSES & {actual, test.codes[1]})
+    is_missed = expected == test.codes[0] and bool(SUCCESSES & {actual, test.codes[1]})
     return step.codes == test.codes or is_missed
 
 

@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from .results import Difference, Field
 
 WRITES = re.compile(r"Produce$|Commit|EndTxn|ToTxn|InitProducerId|ShareAcknowledge|DeleteRecords")
+SECURED = ("acls.", "rights.", "topic_ids.", "behaviour.logins/")  # the checks with a login
 FORBIDDEN = {*DENIALS, "SASL_AUTHENTICATION_FAILED"}
 TRAILING_BYTES = " bytes follow "  # in the decoder's message, which is all that a transcript keeps
 WORDING = re.compile(r"error_message$|^documentation$|^status_detail$")
@@ -112,7 +113,8 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
     if Access.KEEPS_OUT in difference.marks and difference.raised == "AssertionError":
         return [(SERVED_WITHOUT_A_LOGIN, None)]
     found = _causes(check_id, difference)
-    if served := [field for cause, field in found if _lets_in(cause)]:
+    served = [field for cause, field in found if _lets_in(cause)]
+    if served and check_id.startswith(SECURED):
         why = "A client without the right, or without a valid login, can read or change data."
         title = f"{difference.api}: a request is served that Kafka forbids"
         term = difference.api if difference.api.startswith("Sasl") else "access control"

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from kbroker.compat.differential.peer import Entry
-from kbroker.compat.marks import Harmless
+from kbroker.compat.marks import Harmless, Unsent
 from kbroker.compat.reports.document import document_of
 from kbroker.compat.reports.page import as_html
 from kbroker.compat.reports.results import BROKER_FAILS, Exchange
@@ -96,7 +96,7 @@ def test_a_null_breaks_clients_if_one_that_relies_on_its_api_fails(api, expected
 
 
 def test_a_test_is_not_folded_into_a_lesser_cause_that_has_only_its_api():
-    test = failed(api="Fetch", actual={}, mismatches=("other values",))
+    test = failed(name="clients.commits/test_a", shows={"Fetch"}, mismatches=("other values",))
     lesser = differing({"high_watermark": 1}, {"high_watermark": 2}, api="Fetch")
     assert [one["severity"] for one in findings(test, lesser)] == ["risks data", "breaks clients"]
 
@@ -114,6 +114,17 @@ def test_a_slight_difference_in_its_field_does_not_lower_a_tests_rank(slight):
     assert (
         findings(slight, failed(api="Produce", actual={}, **wrong))[0]["severity"] == "risks data"
     )
+
+
+@pytest.mark.parametrize(("mismatches", "expected"), [((), [2]), (("other values",), [1, 1])])
+def test_missing_entries_explain_only_a_test_that_could_not_compare(mismatches, expected):
+    step = differing({"records": [1]}, {"records": []}, api="Fetch")
+    assert counts(step, failed(api="Fetch", actual={}, mismatches=mismatches)) == expected
+
+
+def test_a_request_that_no_client_sends_does_not_explain_an_ordinary_test():
+    odd = differing({"base_offset": 1}, {"base_offset": 2}, marks={Unsent.TWICE})
+    assert counts(odd, failed(name="clients.a/test_b", shows={"Produce.base_offset"})) == [1, 1]
 
 
 def test_a_test_joins_the_field_that_it_declares_whatever_its_name_and_failure_say():
