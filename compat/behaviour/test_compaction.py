@@ -157,6 +157,7 @@ def test_records_younger_than_min_compaction_lag_are_not_compacted(
     assert stored(cleaning, cleaned(YOUNG)) == CASES[YOUNG].stays
 
 
+@pytest.mark.shows("Fetch.records")
 def test_a_fetch_at_a_compacted_offset_returns_the_next_record(
     cleaning: RawClient, cleaned: Compacted
 ) -> None:
