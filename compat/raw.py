@@ -16,15 +16,18 @@ from functools import cached_property
 from math import inf
 from typing import TYPE_CHECKING, ClassVar, Self, TypeVar
 
+from kbroker.compat.fatal import avoiding
 from kbroker.compat.kit.frames import body_position, request_frame
-from kbroker.compat.served import Prefer, fitted, nearest, restored
+from kbroker.compat.served import Prefer, nearest, restored
 from kbroker.wire.codec import decode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from pathlib import Path
     from types import TracebackType
 
+    from kbroker.compat.fatal import Fatal
     from kbroker.compat.guard import Guard
     from kbroker.compat.login import Login
     from kbroker.wire.message import Message
@@ -43,7 +46,7 @@ class ConnectionClosed(OSError):
 
 @dataclass(frozen=True)
 class Terms:
-    """How all connections of a process treat someone else's broker. `kbroker compat` sets them."""
+    """How a connection treats someone else's broker."""
 
     guard: Guard
     login: Login | None
@@ -51,6 +54,8 @@ class Terms:
     # The address to connect to, by the address that the broker advertises.
     routes: Mapping[tuple[str, int], tuple[str, int]] = field(default_factory=dict)
     home_node: int | None = None  # the broker that raw requests go to, if there are several
+    fatal: Sequence[Fatal] = ()
+    waits: Path | None = None  # a folder in which the processes of a run share how waits ended
 
 
 class RawClient:
@@ -61,21 +66,28 @@ class RawClient:
     # The last request of any connection, its version and its response, for reports.
     latest: ClassVar[tuple[Message, int, Message | None] | None] = None
     history: ClassVar[deque[tuple[Message, int, Message]]] = deque(maxlen=HISTORY_MAX)
-    terms: ClassVar[Terms | None] = None
+    # The process that runs the checks sets a default, so that no check can forget the guard.
+    terms: Terms | None = None
 
     def __init__(
-        self, host: str, port: int, timeout_s: float = 60, *, login: Login | None = None
+        self,
+        host: str,
+        port: int,
+        timeout_s: float = 60,
+        *,
+        login: Login | None = None,
+        terms: Terms | None = None,
     ) -> None:
         """Connect with `login`, or else with that of the terms."""
-        terms = self.terms
+        self.terms = terms = terms or self.terms
         self._login = login or (terms.login if terms else None)
         if terms is not None:
             host, port = terms.routes.get((host, port), (host, port))
-        self._socket = socket.create_connection((host, port), timeout=self.capped(timeout_s))
+        self._socket = socket.create_connection((host, port), self.capped(timeout_s, terms))
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._correlation_id = 0
-        # Requests as written and as sent, by correlation id, until the response is read.
-        self._sent: dict[int, tuple[Message, Message]] = {}
+        # Requests as written and as sent, and their versions, until the response is read.
+        self._sent: dict[int, tuple[Message, Message, int]] = {}
         self._is_logging_in = False
         self._renew_at = inf  # the SASL session
         self._unanswered: float = 0  # frames; infinite once that is unknown
@@ -106,15 +118,15 @@ class RawClient:
             self._correlation_id, RawClient.latest = before
 
     @classmethod
-    def capped(cls, timeout_s: float) -> float:
-        """Return a timeout, shortened to what the terms allow."""
-        return timeout_s if cls.terms is None else min(timeout_s, cls.terms.timeout_max_s)
+    def capped(cls, timeout_s: float, terms: Terms | None = None) -> float:
+        """Return a timeout, shortened to what these terms or the default ones allow."""
+        terms = terms or cls.terms
+        return timeout_s if terms is None else min(timeout_s, terms.timeout_max_s)
 
-    @classmethod
-    def screened(cls, response: R) -> R:
+    def screened(self, response: R) -> R:
         """Return a response without what the guard hides."""
-        if cls.terms is not None:
-            cls.terms.guard.screen(response)
+        if self.terms is not None:
+            self.terms.guard.screen(response)
         return response
 
     def __enter__(self) -> Self:
@@ -137,7 +149,7 @@ class RawClient:
 
     def set_timeout(self, timeout_s: float) -> None:
         """Set the timeout of later reads and writes."""
-        self._socket.settimeout(self.capped(timeout_s))
+        self._socket.settimeout(self.capped(timeout_s, self.terms))
 
     @cached_property
     def served(self) -> dict[int, range]:
@@ -164,23 +176,22 @@ class RawClient:
 
     def send(self, request: Message, version: int | Prefer) -> int:
         """Send a request without waiting, and return its correlation id."""
-        sent = request
-        if isinstance(version, Prefer):
-            sent, version = fitted(request, version, self.served)
+        served = self.served if isinstance(version, Prefer) else {}
+        sent, version = avoiding(self.terms.fatal if self.terms else (), request, version, served)
         noting = type(self).noting
         self._correlation_id += 1
         if not self._is_logging_in:
             if noting is not None:
                 noting(request.API_KEY or 0, version)
-            self._sent[self._correlation_id] = request, sent
+            self._sent[self._correlation_id] = request, sent, version
             RawClient.latest = sent, version, None
         self.send_frame(request_frame(sent, version, self._correlation_id, CLIENT_ID))
         return self._correlation_id
 
     def receive(self, correlation_id: int, version: int | Prefer, response: type[R]) -> R:
         """Read the next response, which must be to that request."""
-        request, sent = self._sent.pop(correlation_id, (None, None))
-        used = self.version_of(response, version)
+        unknown = None, None, self.version_of(response, version)
+        request, sent, used = self._sent.pop(correlation_id, unknown)
         RawClient.latest = None if sent is None else (sent, used, None)
         frame = self.read_frame()
         position = body_position(response.API_KEY or 0, used, frame, correlation_id)

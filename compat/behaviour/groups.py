@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import read_until
+from kbroker.compat.patience import patience
 from kbroker.compat.placing import is_elsewhere
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
@@ -60,10 +61,12 @@ def coordinate(raw: RawClient, group: str) -> Coordinator:
             is_loaded = fetch_offsets(there, group).error_code not in RETRIABLE
         yield is_loaded
 
-    return read_until(
-        lambda: raw.ask(request, Prefer(6), FindCoordinatorResponse).coordinators[0],
-        lambda found: not found.error_code and is_ready(signs(found)),
-    )
+    with patience("coordinator") as timeout_s:
+        return read_until(
+            lambda: raw.ask(request, Prefer(6), FindCoordinatorResponse).coordinators[0],
+            lambda found: not found.error_code and is_ready(signs(found)),
+            timeout_s=timeout_s,
+        )
 
 
 def subscription(*topics: str) -> bytes:

@@ -27,7 +27,7 @@ from kbroker.compat.behaviour.groups import (
 from kbroker.compat.behaviour.release import serves
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import attempts, comes_to, read_until, until
+from kbroker.compat.kit.waiting import TIMEOUT_S, attempts, comes_to, read_until, until
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
@@ -386,7 +386,7 @@ def test_many_groups_form_at_once(
         instance = f"static-{number}" if number % 2 and has_static else None
         with RawClient(broker.host, broker.port) as own:
             member_id = ""
-            while True:
+            for _ in attempts("the group does not form", timeout_s=own.capped(TIMEOUT_S)):
                 joined = join(own, join_request(group, member_id, instance=instance))
                 assert_none(joined.error_code)
                 member_id = joined.member_id
@@ -401,7 +401,8 @@ def test_many_groups_form_at_once(
                     return
                 # Stay until another comes.
                 code = until(
-                    partial(heartbeat, own, group, joined.generation_id, member_id, instance)
+                    partial(heartbeat, own, group, joined.generation_id, member_id, instance),
+                    timeout_s=own.capped(TIMEOUT_S),
                 )
                 assert_error(code, ErrorCode.REBALANCE_IN_PROGRESS)
 
@@ -411,7 +412,7 @@ def test_many_groups_form_at_once(
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join(120)
+        thread.join()
     assert len(outcomes) == 30
     for group in groups:
         mine = [outcomes[group, i] for i in range(3)]

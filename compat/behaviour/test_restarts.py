@@ -30,7 +30,8 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.behaviour.transactions import coordinate_transactions, ends
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.kit.waiting import WaitTimeout, comes_to, until
+from kbroker.compat.kit.waiting import WaitTimeout, attempts, comes_to
+from kbroker.compat.patience import patience
 from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 
@@ -44,8 +45,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 pytestmark = [pytest.mark.restarts]
-
-LOADING_S = 60
 
 
 @dataclass
@@ -65,13 +64,19 @@ class Restarted:
     def loaded(self, preparation: Callable[[RawClient, str], T]) -> tuple[str, T]:
         """Do as `prepared`, and wait until the topic has a leader."""
         name, result = self.prepared(preparation)
-        with RawClient(self.broker.host, self.broker.port) as raw:
-            until(
-                lambda: not list_offset(raw, name, LATEST).error_code,
-                "the topic is gone, or has no leader",
-                timeout_s=raw.capped(LOADING_S),
-            )
+        assert self.end_offset(name) is not None, "the topic is gone"
         return name, result
+
+    def end_offset(self, topic: str) -> int | None:
+        """Return a topic's latest offset, or None if it is gone. Waits only while it is loading."""
+        with RawClient(self.broker.host, self.broker.port) as raw, patience("leader") as timeout_s:
+            for attempt in attempts("the topic has no leader", timeout_s=timeout_s):
+                if describe(raw, topic).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                    break
+                attempt.result = found = list_offset(raw, topic, LATEST)
+                if not found.error_code:
+                    return found.offset
+        return None
 
 
 @pytest.fixture(scope="module")
@@ -105,9 +110,8 @@ def restarted(
             state.results[preparation] = name, error  # its own test raises it
     oldest, _ = state.prepared(before.one_record)
     restart(request.param)
-    with RawClient(broker.host, broker.port) as raw, suppress(WaitTimeout):
-        until(lambda: list_offset(raw, oldest, LATEST).offset > 0, timeout_s=raw.capped(LOADING_S))
-        state.keeps_data = True
+    with suppress(WaitTimeout):
+        state.keeps_data = (state.end_offset(oldest) or 0) > 0
     return state
 
 

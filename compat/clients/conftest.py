@@ -12,6 +12,7 @@ from confluent_kafka.cimpl import NewTopic
 from kbroker.compat import login
 from kbroker.compat.clients.java_client import JavaClient
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.patience import patience
 from kbroker.compat.plugin import missing_java
 from kbroker.compat.reports.items import CLIENTS
 
@@ -69,7 +70,8 @@ def create_topic(bootstrap: str, name: str, partitions: int = 1, **config: str) 
     settings = {key.replace("_", "."): value for key, value in config.items()}
     admin = AdminClient({**login.for_librdkafka(bootstrap), "log_level": 0})
     topic = NewTopic(name, partitions, 1, config=settings)
-    admin.create_topics([topic], operation_timeout=30)[name].result(30)
+    with patience("librdkafka's topic") as timeout_s:
+        admin.create_topics([topic], operation_timeout=30)[name].result(timeout_s)
     newest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
     latest = {TopicPartition(name, index): newest for index in range(partitions)}
     comes_to(lambda: any(f.exception(30) for f in admin.list_offsets(latest).values()), False)

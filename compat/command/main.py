@@ -15,18 +15,19 @@ from kbroker.compat import login
 from kbroker.compat.brokers import HOST, Address
 from kbroker.compat.differential.recording import recorded
 from kbroker.compat.differential.run import new_seed
+from kbroker.compat.guard import Guard
 from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.raw import Terms
 from kbroker.compat.reports import SUFFIXES, conclude
 from kbroker.compat.reports.areas import AREAS
 from kbroker.compat.reports.baseline import BaselineError, read_baseline
-from kbroker.compat.reports.results import Run
+from kbroker.compat.reports.results import Obstacle, Run
 
 from .crashes import StartedRun
 from .plan import RunPlan
 from .progress import progress
 from .redacting import redact
 from .rounds import Rounds, RunEnded
-from .slowness import TOO_SLOW
 from .starting import StartedBroker
 from .supervising import Worker, noting_signals
 
@@ -155,9 +156,10 @@ def _check(rounds: Rounds, plan: RunPlan, start_command: str | None) -> None:
             rounds.run_round(plan)
         else:
             host, port = rounds.addresses[0]
-            broker = StartedBroker(start_command, Address(port, host), plan.folder)
+            terms = Terms(Guard(""), login.chosen(), plan.request_timeout_s)
+            broker = StartedBroker(start_command, Address(port, host), plan.folder, terms)
             StartedRun(rounds, broker).run(plan)
     except RunEnded as error:
         run.ended = str(error)
-    if slow := sum(check.reason.startswith(TOO_SLOW) for check in run.checks):
-        run.notes.append(f"Checks that were {TOO_SLOW}: {slow}. A lower --at-once may help.")
+    if slow := sum(check.obstacle is Obstacle.TOO_SLOW for check in run.checks):
+        run.notes.append(f"Checks that were too slow to judge: {slow}. A lower --at-once may help.")

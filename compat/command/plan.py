@@ -14,12 +14,14 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError
-from kbroker.compat.reports.results import selects
+from kbroker.compat.fatal import CRASHES
+from kbroker.compat.reports.results import Obstacle, Outcome, selects
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
     from pathlib import Path
 
+    from kbroker.compat.fatal import Fatal
     from kbroker.compat.reports.results import Check
 
     from .target import Target
@@ -34,7 +36,6 @@ PROBE = "probe"
 REQUESTS = (PROBE, "SIGTERM", "SIGKILL")
 POLL_INTERVAL_S = 0.02
 DYING_S = 0.2  # the time that a crashing broker gets to close its port
-NEEDS_START = "needs --start"
 
 
 @dataclass(kw_only=True)
@@ -55,6 +56,8 @@ class RunPlan:
     only: frozenset[str] | None = None  # the ids of the checks, in any round but the first
     is_stepwise: bool = False  # whether checks run one at a time, with a probe between them
     may_restart: bool = False
+    stalls_left: int = 2  # restarts of a broker that responds to probes, and not to preparations
+    fatal: list[Fatal] = field(default_factory=list)
 
     def wants(self, check: Check) -> bool:
         """Return whether a check is in one of the areas, or has one of the ids."""
@@ -101,6 +104,9 @@ class RunPlan:
         draft.replace(self.folder / "reply")
 
     def emit(self, kind: str, checks: list[Check]) -> None:
+        for check in checks:
+            if check.reason == CRASHES:  # scenarios take whatever is not sent for not supported
+                check.outcome, check.obstacle = Outcome.NOT_JUDGED, Obstacle.CRASH
         line = b64encode(pickle.dumps((kind, checks))) + b"\n"
         file = os.open(self.folder / "events", os.O_WRONLY | os.O_APPEND)
         try:

@@ -13,10 +13,11 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.brokers import BrokerError
 from kbroker.compat.leftovers import FAILURES, made_by, remove, why_unfit
+from kbroker.compat.reports.results import Obstacle
 
 from .plan import PROBE
 from .starting import STOP_TIMEOUT_S
-from .supervising import Worker
+from .supervising import STALLED_JOBS, Worker
 from .target import session_of, survey
 from .watching import Watch, describe_failure
 
@@ -28,8 +29,6 @@ if TYPE_CHECKING:
     from .starting import StartedBroker
     from .target import Target
 
-UNFINISHED = "the run ended early"
-CRASHED = "its process crashed in a client library"
 TIMEOUTS_PER_HANG = 3  # a scenario gives up after two
 LAST_TRY_S = 3.0  # the wait for a broker that has failed, to clean up after all
 
@@ -48,7 +47,7 @@ class Rounds:
     deadline: float
     progress: Progress
     foreign_names: set[str] = field(default_factory=set)
-    _uncleaned_seeds: list[str] = field(default_factory=list)
+    _left: dict[str, list[str]] = field(default_factory=dict)  # behind, by the seed of each round
 
     def waiting_for(self, what: str, verb: str = "waited for") -> None:
         """Show the progress. Raises RunEnded after a signal, or at the time limit."""
@@ -56,6 +55,7 @@ class Rounds:
         if self.signals:
             raise RunEnded(f"it was interrupted by {self.signals[0]}")
         if time.monotonic() > self.deadline:
+            self.run.is_out_of_time = True
             raise RunEnded(f"it reached --timeout while it {verb} {what}")
 
     def run_round(self, plan: RunPlan, broker: StartedBroker | None = None) -> tuple[Worker, Watch]:
@@ -66,15 +66,15 @@ class Rounds:
         plan.target = target = self._reach(plan)
         self.run.served = target.served
         self.foreign_names |= target.foreign_names
-        target.impose_terms(plan.seed, plan.request_timeout_s, is_disposable=False)
+        terms = target.terms(plan.seed, plan.request_timeout_s, is_disposable=False)
         session = session_of(plan.seed)
-        self._uncleaned_seeds.append(plan.seed)
+        self._left[plan.seed] = []
         mark = made_by(session)
         print(f"The names of this run's topics and groups contain {mark}", file=sys.stderr)
-        is_large = not plan.is_disposable and (plan.areas or not plan.words)
-        watch = Watch(target.broker)
+        is_large = plan.only is None and not plan.is_disposable and (plan.areas or not plan.words)
+        watch = Watch(target.broker, terms)
         try:
-            if is_large and plan.only is None and (why := why_unfit(target.broker, session)):
+            if is_large and (why := why_unfit(target.broker, session, terms)):
                 raise RunEnded(f"{why}; --check still runs single checks")
             with watch, Worker(plan) as worker:
                 try:
@@ -88,7 +88,7 @@ class Rounds:
         finally:
             timeout_s = plan.request_timeout_s
             self._clean_up(target, min(timeout_s, LAST_TRY_S) if watch.failure else timeout_s)
-        self.run.update(worker.results(UNFINISHED if ended or watch.failure else CRASHED, watch))
+        self.run.update(worker.results(watch, is_complete=not (ended or watch.failure)))
         if watch.failure and not broker:
             during = worker.running_at(watch.well_at)
             ended = f"the broker at {self.run.target} {watch.failure}; this began during {during}"
@@ -115,13 +115,13 @@ class Rounds:
     ) -> None:
         """Follow the worker and serve its requests, until it ends or the broker fails."""
         earlier = [check for check in self.run.checks if check.id not in (plan.only or ())]
-        is_confirmed = False
+        is_confirmed, may_stall = False, broker and plan.stalls_left and not plan.is_stepwise
         while not watch.failure and worker.runs():
             if worker.has_begun and not is_confirmed:
                 plan.refuse_unknown(worker.checks)
                 is_confirmed = True
             results = [*earlier, *(worker.checks[check_id] for check_id in worker.done_at)]
-            done = [check for check in results if check.reason != UNFINISHED]
+            done = [check for check in results if check.obstacle is not Obstacle.UNFINISHED]
             self.progress.count(done, len(earlier) + len(plan.only or worker.checks))
             if worker.has_begun:
                 self.waiting_for(worker.running_at(time.monotonic()), "ran")
@@ -131,10 +131,17 @@ class Rounds:
                 reply = "" if request == PROBE else self._restart(broker, request, watch)
                 watch.settle()
                 if not watch.failure:
+                    broker.forget_output()
                     plan.reply(reply)
             elif broker and broker.exit and not plan.is_stepwise:
                 # The sooner the round ends, the fewer checks are suspected.
                 watch.failure = broker.exit
+            elif may_stall and len(worker.stalled) >= STALLED_JOBS:
+                watch.failure, watch.has_stalled = (
+                    "leaves the preparations of checks unanswered",
+                    True,
+                )
+                watch.well_at = min(worker.stalled.values())
         # After a hang, only the scenario knows which request was the first without a response.
         deadline = time.monotonic() + TIMEOUTS_PER_HANG * plan.request_timeout_s
         while plan.is_stepwise and worker.is_in_a_scenario and time.monotonic() < deadline:
@@ -157,10 +164,12 @@ class Rounds:
         if self.signals:
             print("Cleaning up. A third interruption would leave topics behind.", file=sys.stderr)
         self.progress.show("the removal of the run's topics and groups")
-        left = {}
-        for seed in self._uncleaned_seeds:
+        for seed in reversed(self._left):
+            began = time.monotonic()
             # Even on a disposable broker, the cleanup has no business with anything foreign.
-            target.impose_terms(seed, timeout_s, is_disposable=False)
-            left[seed] = remove(target.broker, session_of(seed))
-        self._uncleaned_seeds = [seed for seed in left if left[seed]]
-        self.run.left_behind = [name for names in left.values() for name in names]
+            terms = target.terms(seed, timeout_s, is_disposable=False)
+            self._left[seed] = remove(target.broker, session_of(seed), terms)
+            if self._left[seed] and time.monotonic() - began >= timeout_s:
+                break  # each earlier round would wait as long
+        self._left = {seed: names for seed, names in self._left.items() if names}
+        self.run.left_behind = [name for names in self._left.values() for name in names]

@@ -128,7 +128,7 @@ def first_unanswered(name: str, recorded: Observations, observed: Observations) 
     sent = Difference(
         step=first.step,
         api=first.api,
-        version=first.version,
+        version=first.sent_version,
         request=first.request,
         marks=frozenset(first.marks),
     )

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import SILENT
-from kbroker.compat.reports.results import Outcome
+from kbroker.compat.reports.results import Obstacle, Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -16,7 +16,6 @@ if TYPE_CHECKING:
 
     from kbroker.compat.reports.results import Check, Difference
 
-TOO_SLOW = "too slow to judge"
 SUITE = Path(__file__).resolve().parents[1]
 TESTS = (str(SUITE / "behaviour"), str(SUITE / "clients"))
 SESSION_S = 45  # Apache Kafka's default for consumer, share and streams groups
@@ -73,6 +72,7 @@ def _without(check: Check, is_explained: Callable[[Difference], bool], reason: s
         return check
     kept = [one for one in check.differences if not is_explained(one)]
     check = replace(check, differences=kept, not_compared=check.not_compared + steps)
+    check.obstacle = Obstacle.TOO_SLOW
     if kept:
         return check
-    return replace(check, outcome=Outcome.NOT_JUDGED, reason=f"{TOO_SLOW}: {reason}")
+    return replace(check, outcome=Outcome.NOT_JUDGED, reason=f"{Obstacle.TOO_SLOW}: {reason}")

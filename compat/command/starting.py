@@ -1,26 +1,21 @@
-"""The broker of `--start`: a shell command in a process group of its own.
-
-Only that group gets signals. Its leader is a keeper, which reserves the group's id until the broker
-has ended, and kills the group if `kbroker compat` dies.
-"""
+"""The broker of `--start`: a shell command in a session of its own, which alone gets signals."""
 
 from __future__ import annotations
 
-import os
+import re
 import shlex
 import signal
 import socket
-import subprocess
 import time
-from contextlib import ExitStack, suppress
+from contextlib import closing
 from typing import TYPE_CHECKING
 
+from kbroker.common.text import cut
 from kbroker.compat.brokers import START_TIMEOUT_S, BrokerError
 from kbroker.compat.leftovers import FAILURES
 from kbroker.compat.login import LoginFailed
 from kbroker.system.files import remove_tree
 from kbroker.system.processes import killing_signal
-from kbroker.system.streams import has_input
 
 from .watching import describe_failure, probe
 
@@ -29,23 +24,28 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.compat.brokers import Address
+    from kbroker.compat.raw import Terms
 
-KEEPER = "trap '' TERM; read line; kill -KILL 0"
 STOP_TIMEOUT_S, KILL_TIMEOUT_S = 60, 10
 POLL_INTERVAL_S = 0.05
-OUTPUT_BYTES_SHOWN = 2000
+OUTPUT_BYTES_READ = 16 << 20
+FIRST_LINES, LAST_LINES, LINE_CHARACTERS_SHOWN = 12, 5, 160  # so that a report cuts no more
+# The first line of a trace in Go, Rust, Java and Python. Some have the reason there, some last.
+TRACE = re.compile(r"^(panic:|fatal error:|thread '.*panicked|Exception in thread|Traceback)", re.M)
 
 
 class StartedBroker:
     """A command with {host}, {port} and {data} filled in. `folder` holds its data and output."""
 
-    def __init__(self, command: str, address: Address, folder: Path) -> None:
-        self.address = address
+    def __init__(
+        self, command: str, address: Address, folder: Path, terms: Terms | None = None
+    ) -> None:
+        self.address, self._terms = address, terms
         self._data, self._output = folder / "data", folder / "output"
         for name, value in (("host", address.host), ("port", address.port), ("data", self._data)):
             command = command.replace(f"{{{name}}}", shlex.quote(str(value)))
         self._command = command
-        self._resources: ExitStack | None = None  # while the process group exists
+        self._is_stopped, self._output_start = True, 0
 
     def start(self, waiting_for: Callable[[str], None]) -> None:
         """Start the broker, and wait until its Metadata lists a broker. Raises BrokerError.
@@ -59,7 +59,7 @@ class StartedBroker:
         deadline = time.monotonic() + START_TIMEOUT_S
         while not self.exit:
             try:
-                if probe(self.address).brokers:
+                if probe(self.address, self._terms).brokers:
                     return
                 state = "lists no broker"
             except LoginFailed as error:
@@ -72,22 +72,24 @@ class StartedBroker:
             time.sleep(POLL_INTERVAL_S)
         raise BrokerError(f"its command {self.exit}, but must keep running in the foreground")
 
-    def stop(self, number: signal.Signals, waiting_for: Callable[[str], None]) -> bool:
-        """Signal the broker, and return whether that ended it. SIGKILL follows in any case.
+    def stop(
+        self, number: signal.Signals, waiting_for: Callable[[str], None], wait_s: float = 0
+    ) -> bool:
+        """Signal the broker, and return whether that ended it. SIGKILL follows after `wait_s`.
 
         Raises BrokerError if the broker's port stays open even then.
         """
-        if self._resources is None:
+        if self._is_stopped:
             return True
-        resources, self._resources = self._resources, None
-        with resources:
+        self._is_stopped = True
+        with closing(self._session):
             try:
-                has_ended = self._end(number, waiting_for)
+                has_ended = self._end(number, wait_s or STOP_TIMEOUT_S, waiting_for)
             finally:
-                is_gone = self._end(signal.SIGKILL, lambda _: None)
+                is_gone = self._end(signal.SIGKILL, KILL_TIMEOUT_S, lambda _: None)
         if not is_gone:
             raise BrokerError(
-                f"the broker at {self.address.bootstrap} runs outside its command's process group, "
+                f"the broker at {self.address.bootstrap} runs outside its command's session, "
                 "as in a container, so you must stop it yourself"
             )
         return has_ended
@@ -99,47 +101,50 @@ class StartedBroker:
     @property
     def exit(self) -> str | None:
         """Return how the command has ended, or None while it runs."""
-        if (status := self._process.poll()) is None:
+        if (status := self._session.leader.poll()) is None:
             return None
         name = killing_signal(status)
         return f"dies of {name}" if name else f"exits with status {status}"
 
+    def forget_output(self) -> None:
+        """Leave what the broker has printed so far out of `last_output`."""
+        self._output_start = self._output.stat().st_size
+
     def last_output(self) -> str:
-        """Return a paragraph with the end of the output since the last start, if there is any."""
+        """Return a paragraph with both ends of the last trace, or else of the output."""
+        lines = (self.trace() or self._recent_output()).strip().splitlines()
+        if (omitted := len(lines) - FIRST_LINES - LAST_LINES) > 0:
+            lines[FIRST_LINES:-LAST_LINES] = [f"... {omitted} more lines ..."]
+        text = "\n".join(cut(line, LINE_CHARACTERS_SHOWN) for line in lines)
+        return text and f"\n\nThe broker's last output:\n{text}"
+
+    def trace(self) -> str:
+        """Return the output from the start of its last trace, or "" if it has none."""
+        text = self._recent_output()
+        return text[max((one.start() for one in TRACE.finditer(text)), default=len(text)) :]
+
+    def _recent_output(self) -> str:
         if not self._output.exists():
             return ""
         with self._output.open("rb") as file:
-            file.seek(max(0, self._output.stat().st_size - OUTPUT_BYTES_SHOWN))
-            text = file.read().decode(errors="replace").strip()
-        return text and f"\n\nThe broker's last output:\n{text}"
+            file.seek(max(self._output_start, self._output.stat().st_size - OUTPUT_BYTES_READ))
+            return file.read(OUTPUT_BYTES_READ).decode(errors="replace")
 
     def _spawn(self) -> None:
-        self._data.mkdir(exist_ok=True)
-        with ExitStack() as resources:
-            keeper = subprocess.Popen(KEEPER, shell=True, stdin=subprocess.PIPE, process_group=0)
-            self._group = resources.enter_context(keeper).pid
-            # A shell may end before its children. This pipe closes when the last one has ended.
-            self._pipe, inherited = os.pipe()
-            resources.callback(os.close, self._pipe)
-            with self._output.open("wb") as output, open(inherited, "wb"):
-                self._process = subprocess.Popen(
-                    self._command,
-                    shell=True,
-                    stdin=subprocess.DEVNULL,
-                    stdout=output,
-                    stderr=output,
-                    pass_fds=[inherited],
-                    process_group=self._group,
-                )
-            self._resources = resources.pop_all()
+        from kbroker.system.groups.posix import ShellSession  # here, since Windows lacks it
 
-    def _end(self, number: signal.Signals, waiting_for: Callable[[str], None]) -> bool:
-        """Signal the group, and return whether the broker ends in time."""
-        with suppress(ProcessLookupError, PermissionError):  # macOS, if only zombies remain
-            os.killpg(self._group, number)
-        timeout_s = KILL_TIMEOUT_S if number == signal.SIGKILL else STOP_TIMEOUT_S
-        deadline = time.monotonic() + timeout_s
-        while not self.exit or not has_input(self._pipe, 0) or self._is_listening():
+        self._data.mkdir(exist_ok=True)
+        with self._output.open("wb") as output:
+            self._session = ShellSession(self._command, output)
+        self._is_stopped, self._output_start = False, 0
+
+    def _end(
+        self, number: signal.Signals, wait_s: float, waiting_for: Callable[[str], None]
+    ) -> bool:
+        """Signal the session, and return whether the broker ends in time."""
+        self._session.send(number)
+        deadline = time.monotonic() + wait_s
+        while self._session.is_alive() or self._is_listening():
             if time.monotonic() > deadline:
                 return False
             waiting_for(f"the broker to end after {number.name}")

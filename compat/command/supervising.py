@@ -11,8 +11,9 @@ from contextlib import contextmanager, suppress
 from math import inf
 from typing import TYPE_CHECKING
 
+from kbroker.compat.compare import SILENT
 from kbroker.compat.programs import IMPORT_ROOT, module_command
-from kbroker.compat.reports.results import Check
+from kbroker.compat.reports.results import Obstacle
 from kbroker.system.processes import STOP_SIGNALS, hang_up_signals
 
 from .plan import DONE, PLANNED, REQUESTS, STARTED, UNANSWERED, Events, job_of
@@ -22,10 +23,13 @@ from .watching import INTERVAL_S
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from kbroker.compat.reports.results import Check, Difference
+
     from .plan import RunPlan
     from .watching import Watch
 
 POLL_INTERVAL_S = 0.1
+STALLED_JOBS = 3  # whose preparations get no response, although the probes do
 LOG_CHARACTERS_SHOWN = 1500
 
 
@@ -37,6 +41,10 @@ class Worker:
         self.done_at: dict[str, float] = {}
         self._started_at: dict[str, float] = {}
         self.unanswered: dict[str, Check] = {}  # by scenario
+        self.stalled: dict[
+            str, float
+        ] = {}  # the start of each job whose preparation got no response
+        self._timeout_s = plan.request_timeout_s
         self._request = ""
         self._events = Events(plan)
         self._log = plan.folder / "log"
@@ -105,15 +113,19 @@ class Worker:
         later = [one for one in self._started_at if self.done_at.get(one, inf) >= moment]
         return [job_of(one) for one in later or list(self._started_at)[-1:]]
 
-    def results(self, reason: str, watch: Watch) -> list[Check]:
-        """Return all checks. Those not done, or differing since the broker failed, get `reason`."""
+    def began_before(self, moment: float) -> set[str]:
+        return {job_of(one) for one, began in self._started_at.items() if began < moment}
+
+    def results(self, watch: Watch, *, is_complete: bool) -> list[Check]:
+        """Return all checks. Those not done, or differing since a failure, are not judged."""
+        obstacle = Obstacle.CLIENT_CRASH if is_complete else Obstacle.UNFINISHED
         trusted_until = watch.well_at if watch.failure else inf
         started_at = {job_of(check_id): at for check_id, at in self._started_at.items()}
         found = []
         for check in self.checks.values():
             done_at = self.done_at.get(check.id)
             if done_at is None or (check.differences and done_at > trusted_until):
-                check = Check(check.id, check.area, reason=reason, steps=check.steps)
+                check = check.unjudged(obstacle)
             elif pause_s := watch.longest_pause(started_at.get(job_of(check.id), inf), done_at):
                 check = after_a_pause(check, pause_s)
             found.append(check)
@@ -130,6 +142,11 @@ class Worker:
             elif kind in (STARTED, DONE):
                 times = self.done_at if kind == DONE else self._started_at
                 times.update((check.id, time.monotonic()) for check in checks)
+            if any(map(_is_stalled, (one for check in checks for one in check.differences))):
+                began = min(self._started_at.get(check.id, inf) for check in checks)
+                since = began - STALLED_JOBS * self._timeout_s  # earlier ones are not this stall
+                near = {job: at for job, at in self.stalled.items() if at > since}
+                self.stalled = near | {job_of(checks[0].id): began}
 
 
 @contextmanager
@@ -151,6 +168,12 @@ def noting_signals() -> Iterator[list[str]]:
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
+
+
+def _is_stalled(one: Difference) -> bool:
+    """Return whether a preparation of a scenario or a test has waited in vain for a response."""
+    is_silent = one.actual == SILENT or one.raised == TimeoutError.__name__
+    return one.is_preparation and one.is_unanswered and is_silent
 
 
 def _environment() -> dict[str, str]:

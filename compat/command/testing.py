@@ -12,14 +12,15 @@ import pytest
 
 from kbroker.common.releases.release import find_release
 from kbroker.compat import login
+from kbroker.compat.patience import forget_waits
 from kbroker.compat.raw import RawClient
-from kbroker.compat.reports.results import Check, Outcome
+from kbroker.compat.reports.results import Check, Obstacle, Outcome
 from kbroker.wire.api_keys import ApiKey
 
-from .plan import DONE, NEEDS_START, PLANNED
+from .plan import DONE, PLANNED
 from .predating import may_have_old_coordinator
 from .pytest_checks import Observer, planned_check
-from .slowness import TOO_SLOW, Position
+from .slowness import Position
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -41,6 +42,10 @@ DELETING_TOPICS = (
 )
 # The fixtures of module scope, except `broker`. pytest has no public way to ask for a scope.
 SHARED_FIXTURES = frozenset(("cleaned", "old", "restartable", "restarted", "stamped", "written"))
+
+
+class TooSlow(pytest.skip.Exception):  # type: ignore[name-defined, misc]
+    """A test has run out of time without being stuck."""
 
 
 def with_tests(
@@ -77,6 +82,7 @@ class _Tests:
         self._plan = plan
         self._run = run
         self._doubts = doubts
+        self._obstacle: Obstacle | None = None  # of the running test
 
     def pytest_configure(self, config: pytest.Config) -> None:
         config.option.restart = self._restart  # for the tests with the marker `restarts`
@@ -114,12 +120,17 @@ class _Tests:
         self._run(*jobs)
         return True
 
+    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> None:
+        if call.excinfo and call.excinfo.errisinstance(TooSlow):
+            self._obstacle = Obstacle.TOO_SLOW
+
     def conclude(self, check: Check) -> None:
         assert RawClient.terms is not None
         if refusal := RawClient.terms.guard.refusal:
             check = Check(check.id, check.area, reason=f"needs --disposable: {refusal}")
         else:
             check = self._doubts.reconsidered(check)
+        check.obstacle, self._obstacle = self._obstacle, None
         self._plan.emit(DONE, [check])
 
     def _why_not(self, item: pytest.Item, check: Check) -> str:
@@ -130,7 +141,8 @@ class _Tests:
         if reason := self._plan.why_skipped([check.id]):
             return reason
         if item.get_closest_marker("restarts") and not self._plan.may_restart:
-            return NEEDS_START
+            check.obstacle = Obstacle.NEEDS_START
+            return check.obstacle.value
         chosen = login.chosen()
         if check.area == "clients" and chosen and chosen.unusable_by_clients:
             return chosen.unusable_by_clients
@@ -158,6 +170,7 @@ class _Tests:
         """Have the command restart the broker, which does not count toward the test's time."""
         signal.setitimer(signal.ITIMER_REAL, 0)
         reason = self._plan.request(signal_name)
+        forget_waits()
         self._start_timer()
         if reason:
             pytest.skip(reason)
@@ -185,7 +198,7 @@ def time_limits(
         if stuck_s >= call_s:
             pytest.fail(f"no progress for {call_s:g} s")
         if clock() - began >= test_s:
-            pytest.skip(f"{TOO_SLOW}: the test was still making progress after {test_s:g} s")
+            raise TooSlow(f"{Obstacle.TOO_SLOW}: it was still making progress after {test_s:g} s")
 
     return look
 

@@ -15,6 +15,7 @@ from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import Terms
 
 INTERVAL_S = 0.5
 # A broker that refuses or closes connections this often in a row is gone.
@@ -39,9 +40,9 @@ def describe_failure(error: BaseException) -> str:
     return f"sends responses that cannot be used: {error}"
 
 
-def probe(broker: Broker) -> MetadataResponse:
+def probe(broker: Broker, terms: Terms | None) -> MetadataResponse:
     """Ask for ApiVersions and Metadata on a new connection. Raises one of FAILURES."""
-    with Asker(broker.host, broker.port) as asker:
+    with Asker(broker.host, broker.port, terms=terms) as asker:
         response: MetadataResponse = asker.newest(MetadataRequest(topics=[]), ONE_LISTING)
     return response
 
@@ -49,13 +50,14 @@ def probe(broker: Broker) -> MetadataResponse:
 class Watch:
     """Probes a broker at intervals."""
 
-    def __init__(self, broker: Broker) -> None:
-        self._broker = broker
+    def __init__(self, broker: Broker, terms: Terms | None = None) -> None:
+        self._broker, self._terms = broker, terms
         self._stopped = threading.Event()
         self._hurried = threading.Event()
         self.well_at = time.monotonic()  # when the last probe that succeeded began
         self.paused = threading.Lock()  # no probe is sent while a caller holds this
         self.failure: str | None = None
+        self.has_stalled = False  # whether that failure is one that no probe shows
         self._pauses: list[tuple[float, float]] = []  # the start and end of each
 
     def __enter__(self) -> Watch:
@@ -88,13 +90,15 @@ class Watch:
             try:
                 with self.paused:
                     due += time.monotonic() - began  # a restart is no pause of the broker
-                    probe(self._broker)
+                    probe(self._broker, self._terms)
             except FAILURES as error:
                 failures += 1
                 if failures == FAILURES_MAX or isinstance(error, TimeoutError):
                     self.failure = self.failure or describe_failure(error)
                     return
             else:
+                if self.failure:
+                    return
                 if (now := time.monotonic()) - due > PAUSE_S:
                     self._pauses.append((due - INTERVAL_S, now))
                 failures, self.well_at = 0, began

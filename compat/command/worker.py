@@ -14,6 +14,7 @@ import signal
 import sys
 import threading
 import traceback
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -42,9 +43,10 @@ def main(folder: Path) -> None:
     release = find_release(plan.release)
     apache.choose(release)
     if plan.target is not None:
-        plan.target.impose_terms(
+        terms = plan.target.terms(
             plan.seed, plan.request_timeout_s, is_disposable=plan.is_disposable
         )
+        RawClient.terms = replace(terms, fatal=plan.fatal, waits=plan.folder)
     else:
         RawClient.terms = Terms(Guard(""), None, 0)  # so that the same tests are collected
     replays = Replays(plan, release)
@@ -56,8 +58,8 @@ def main(folder: Path) -> None:
         keeping, deleting, alone = replays.jobs()
         # When a topic is deleted, the old coordinator drops all empty groups without offsets.
         drops_groups = may_have_old_coordinator(release, plan.target)
-        if plan.is_stepwise:  # in search of a crash, the quick ones go first
-            phases = [keeping, deleting, tests, early_tests]
+        if plan.is_stepwise:  # in search of a crash, those that began last go first
+            phases = [jobs[::-1] for jobs in (tests, keeping, deleting, early_tests)]
         elif plan.is_disposable and drops_groups:
             phases = [early_tests, tests, keeping, deleting]
         elif plan.is_disposable:  # some tests change the cluster, which scenarios would see

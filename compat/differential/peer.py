@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from kbroker.compat.compare import ANSWERED, CLOSED, FRAMES, GARBLED, NOTE, SILENT
+from kbroker.compat.fatal import avoiding
 from kbroker.compat.guard import Unsafe
 from kbroker.compat.kit.frames import request_frame
 from kbroker.compat.raw import ConnectionClosed, RawClient
@@ -319,9 +320,14 @@ class Peer:
             for name, refusal in self.refused_topics.items():
                 if repr(name) in repr(request):
                     raise refusal
-            if is_replaceable or (step == PREPARATION and key in self.versions):
-                request, version = fitted(request, Prefer(version), self.served or self.versions)
-                pending.sent_as = None if version == pending.version else version
+            served = self.served or self.versions
+            is_free = step == PREPARATION and key in self.versions  # to avoid a fatal version
+            if is_replaceable and not is_free:
+                request, version = fitted(request, Prefer(version), served)
+            fatal = RawClient.terms.fatal if RawClient.terms else ()
+            wanted = Prefer(version) if is_free else version
+            request, version = avoiding(fatal, request, wanted, served)
+            pending.sent_as = None if version == pending.version else version
             self._last_sent[connection] = self._correlation_id
             # If the connection is closed already, the following read reports that.
             with suppress(ConnectionClosed):
@@ -367,12 +373,13 @@ class Peer:
         last_sent, is_in_step = self._last_sent.get(pending.connection, 0), False
         version = pending.version if pending.sent_as is None else pending.sent_as
         try:
-            frame = self._client(pending.connection).read_frame()
+            client = self._client(pending.connection)
+            frame = client.read_frame()
             correlation_id, position = parse_response_header(api.key, version, frame)
             if correlation_id != pending.correlation_id:
                 raise ProtocolError(f"an answer to {correlation_id}")
             is_in_step = True
-            message = RawClient.screened(decode(api.response, version, frame, position))
+            message = client.screened(decode(api.response, version, frame, position))
             message = restored(pending.written, Prefer(pending.version), version, message)
             answer = tree_of(message, pending.version)
         except ConnectionClosed:

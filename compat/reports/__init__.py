@@ -41,7 +41,8 @@ def conclude(
     """
     document = document_of(run, baseline)
     problems = [write_report(document, path) for path in reports]
-    if write_baseline and document["ended"]:
+    has_verdicts = document["totals"]["equal"] or document["findings"]
+    if write_baseline and document["ended"] and not (run.is_out_of_time and has_verdicts):
         problems.append(f"{write_baseline} is not written, since the run is incomplete")
     elif write_baseline:
         problems.append(_renew(write_baseline, run, baseline))
@@ -60,12 +61,13 @@ def write_report(document: Mapping[str, Any], path: Path) -> str | None:
 def _renew(path: Path, run: Run, baseline: Baseline | None) -> str | None:
     """Write a baseline with the reasons of the old ones. Return the problem, if there is one."""
     try:
-        old = read_baseline(path) if path.is_file() and path.stat().st_size else Baseline()
+        old = read_baseline(path) if path.is_file() and path.stat().st_size else None
     except BaselineError as error:
         return f"{error}; it is left as it is"
-    both = [*(baseline.entries if baseline else ()), *old.entries]
-    known = Baseline(list({(one.steps, one.fields): one for one in both}.values()))
-    return _write(path, renewed(known, run.checks).text())
+    both = [one for one in (baseline, old) if one]
+    entries = {(entry.steps, entry.fields): entry for one in both for entry in one.entries}
+    known = Baseline(list(entries.values()), frozenset(i for one in both for i in one.not_judged))
+    return _write(path, renewed(known if both else None, run.checks).text())
 
 
 def _write(path: Path, text: str) -> str | None:

@@ -22,7 +22,7 @@ from kbroker.compat.compare import ABSENT
 
 from .areas import AREAS
 from .impact import WORDING, is_error, leaf, outcome_of
-from .results import ORDER, Outcome, renamed
+from .results import BROKER_FAILS, ORDER, Outcome, renamed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -39,6 +39,7 @@ HEADER = """\
 # Accepted differences from Apache Kafka, for `kbroker compat --baseline FILE`.
 # Each entry accepts its fields in its steps, and * is any text. `--write-baseline` keeps reasons.
 """
+NOT_JUDGED = "It was not judged when the baseline was written; --write-baseline adds it."
 PREPARATION = "(preparation)"
 # Values of these fields change between runs.
 UNSTABLE = re.compile(r"_ms$|time|bytes|size|port|_id$|features_epoch")
@@ -64,6 +65,7 @@ class Accepted:
 @dataclass
 class Baseline:
     entries: Sequence[Accepted] = ()
+    not_judged: frozenset[str] = frozenset()  # the ids of checks whose differences are unknown
 
     @classmethod
     def exactly(cls, reasons: Mapping[tuple[str, str], str]) -> Baseline:
@@ -73,9 +75,10 @@ class Baseline:
             fields[reason, literal(step)].append(literal(name))
         return cls([Accepted(tuple(fields[key]), key[1:], key[0]) for key in sorted(fields)])
 
-    def accepting(self, step: str, name: str) -> list[Accepted]:
+    def accepting(self, step: str, name: str, check_id: str = "") -> list[Accepted]:
         """Return the entries that accept a field of a step."""
-        return [entry for entry, _, _ in self._matches(step, name)]
+        found = [entry for entry, _, _ in self._matches(step, name)]
+        return found or [Accepted((), (), NOT_JUDGED)] * (check_id in self.not_judged)
 
     def gone(self, checks: Sequence[Check]) -> list[tuple[str, str]]:
         """Return the accepted (step, field) pairs that the run compared and found equal."""
@@ -106,6 +109,9 @@ class Baseline:
             if entry.steps and entry.fields:
                 steps[replace(entry, steps=())] += entry.steps
         lines = [f"{HEADER}format = {FORMAT}"]
+        if self.not_judged:
+            lines += ["", "# Not judged yet, so any difference in these checks is accepted."]
+            lines += _listed("not_judged", sorted(self.not_judged))
         for entry, names in steps.items():
             lines += ["", "[[accepted]]", *[f"cause = {_quoted(entry.cause)}"] * bool(entry.cause)]
             lines += [f"reason = {_quoted(entry.reason)}", *["unsteady = true"] * entry.unsteady]
@@ -113,8 +119,9 @@ class Baseline:
         return "\n".join(lines) + "\n"
 
     def _matches(self, step: str, name: str) -> Iterator[tuple[Accepted, str, str]]:
+        older = BROKER_FAILS if name.startswith(BROKER_FAILS) else None  # without its API
         for pattern, entry in self._of_step(step):
-            yield from ((entry, pattern, one) for one in entry.fields if _fits(one, name))
+            yield from ((entry, pattern, f) for f in entry.fields if f == older or _fits(f, name))
 
     @cached_property
     def _of_step(self) -> Callable[[str], list[tuple[str, Accepted]]]:
@@ -212,6 +219,8 @@ def keyed_fields(
     if difference.is_preparation:
         where = f"{difference.api} {difference.place}"
         yield (f"{_scenario(check_id)}: {PREPARATION}", _line(where)), None
+    elif difference.place == BROKER_FAILS and difference.is_unanswered:
+        yield (_line(check_id), f"{BROKER_FAILS} at {difference.api}"), None
     elif difference.failure:
         how = f" ({', '.join(difference.mismatches)})" if difference.mismatches else ""
         yield (_line(check_id), _line(difference.place + how)), None
@@ -264,13 +273,16 @@ def _parsed(document: dict[str, Any]) -> Baseline:
         raise ValueError(
             f"it must start with `format = {FORMAT}`, without quotes; --write-baseline makes one"
         )
-    _refuse_unknown(document, ("format", "accepted"), "the file")
+    _refuse_unknown(document, ("format", "not_judged", "accepted"), "the file")
+    unknown = document.get("not_judged", [])
+    if not (isinstance(unknown, list) and all(isinstance(one, str) for one in unknown)):
+        raise ValueError("`not_judged` must be a list of strings")
     entries = document.get("accepted", [])
     if not (isinstance(entries, list) and all(isinstance(entry, dict) for entry in entries)):
         raise ValueError("each entry must start with [[accepted]]")
     found = [_entry(one, f"entry {number}") for number, one in enumerate(entries, 1)]
     if document["format"] == FORMAT:
-        return Baseline(found)
+        return Baseline(found, frozenset(unknown))
     if any(one.unsteady for one in found):
         raise ValueError(f"`unsteady` needs `format = {FORMAT}`")
     return Baseline.exactly({(s, f): e.reason for e in found for s in e.steps for f in e.fields})

@@ -15,7 +15,7 @@ from .areas import AREAS
 from .baseline import Baseline
 from .findings import findings_of
 from .matrix import matrix_of
-from .results import WHOLE_RUN, Outcome
+from .results import BROKER_FAILS, WHOLE_RUN, Outcome
 from .stock_clients import APIS
 
 if TYPE_CHECKING:
@@ -87,6 +87,7 @@ def described(
             "why": " ".join(finding.cause.why.split()),
             **dict(zip(("failing_clients", "sent_by"), finding.clients(served), strict=True)),
             "symptoms": list(_symptoms(finding)),
+            "is_crash": finding.example.place == BROKER_FAILS,
             "accepted": finding.is_accepted,
             "reasons": sorted(finding.reasons),
             "count": finding.count,

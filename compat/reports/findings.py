@@ -117,7 +117,8 @@ def _parts(
     check_id: str, difference: Difference, baseline: Baseline
 ) -> Iterator[tuple[bool, Difference, set[str]]]:
     """Split a difference into its new and its accepted fields, the latter with their reasons."""
-    keyed = [(baseline.accepting(*key), one) for key, one in keyed_fields(check_id, difference)]
+    keys = keyed_fields(check_id, difference)
+    keyed = [(baseline.accepting(*key, check_id), one) for key, one in keys]
     for is_accepted in (False, True):
         part = [(entries, one) for entries, one in keyed if bool(entries) == is_accepted]
         if part:

@@ -103,7 +103,8 @@ SERVED_WITHOUT_A_LOGIN = Cause(
 def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | None]]:
     """Return a difference's causes, each with its field. Beside another error, no field counts."""
     if difference.place == BROKER_FAILS:
-        where = "under several checks at once" if check_id == WHOLE_RUN else f"in {check_id}"
+        first = difference.first_crash or check_id
+        where = "under several checks at once" if check_id == WHOLE_RUN else f"in {first}"
         why = "Every client loses the broker, whichever of them sends the request."
         crash = Cause(Severity.CLIENTS, f"The broker crashes or hangs {where}", why)
         odd = oddity(check_id, difference)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from dataclasses import replace
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from kbroker.common.text import printable
@@ -12,10 +13,10 @@ from kbroker.common.text import printable
 from .baseline import Accepted, Baseline, keyed_fields, literal
 from .findings import findings_of
 from .impact import Severity, leaf
-from .results import ORDER
+from .results import BROKER_FAILS, ORDER, Obstacle
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
     from .findings import DifferenceGroup
     from .results import Check
@@ -26,17 +27,29 @@ STEPS, SCENARIOS = (r"^([^/]+/(?!test_)\w+[/:]).*", r"\1*"), (r"^[^/]+(/\w+/).*"
 NUMBERS = r"(?<=[:>] )-?\d+\b", "*"
 
 
-def renewed(baseline: Baseline, checks: Sequence[Check]) -> Baseline:
-    """Return the baseline without what no longer differs, and with the run's new differences."""
-    new = (one for one in findings_of(checks, baseline) if not one.is_accepted)
-    return Baseline([*baseline.pruned(checks), *map(_entry, new)])
+def renewed(baseline: Baseline | None, checks: Sequence[Check]) -> Baseline:
+    """Return the baseline without what no longer differs, and with the run's new differences.
+
+    A first baseline lists the checks that an obstacle kept from a verdict. That list only shrinks.
+    """
+    known = Baseline(baseline.entries if baseline else ())
+    new = (one for one in findings_of(checks, known) if not one.is_accepted)
+    held = {c.id for c in checks if c.obstacle not in (None, Obstacle.NEEDS_START)}
+    if baseline:
+        held = set(baseline.not_judged) - ({check.id for check in checks} - held)
+    return Baseline([*known.pruned(checks), *chain(*map(_entries, new))], frozenset(held))
 
 
-def _entry(finding: DifferenceGroup) -> Accepted:
+def _entries(finding: DifferenceGroup) -> Iterator[Accepted]:
+    cause = printable(finding.cause.title)
     steps, fields = set(), defaultdict(set)
     for one in finding.symptoms:
         api, own = one.difference.api, replace(one.difference, fields=one.fields)
         for (step, text), field in keyed_fields(one.check.id, own):
+            if own.place == BROKER_FAILS and own.is_unanswered:
+                # Chance decides which check is the first to send that request.
+                yield Accepted((text,), ("*",), cause=cause)
+                continue
             steps.add(literal(step))
             if field is None:
                 fields[literal(text)].add(literal(text))
@@ -49,9 +62,7 @@ def _entry(finding: DifferenceGroup) -> Accepted:
         steps = _shortened(steps, STEPS)
     if finding.cause.severity >= Severity.DETAIL and not any(s.codes for s in finding.symptoms):
         steps = _shortened(steps, SCENARIOS)
-    return Accepted(
-        tuple(sorted(names)), tuple(sorted(steps)), cause=printable(finding.cause.title)
-    )
+    yield Accepted(tuple(sorted(names)), tuple(sorted(steps)), cause=cause)
 
 
 def _anywhere(name: str, text: str) -> str:

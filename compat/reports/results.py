@@ -36,6 +36,16 @@ class Outcome(StrEnum):
     NOT_JUDGED = "not judged"
 
 
+class Obstacle(StrEnum):
+    """What kept a check from being judged in this run, and may not in the next."""
+
+    UNFINISHED = "the run ended early"
+    NEEDS_START = "needs --start"
+    TOO_SLOW = "too slow to judge"
+    CRASH = "the broker failed"
+    CLIENT_CRASH = "its process crashed in a client library"
+
+
 @dataclass(frozen=True, slots=True)
 class Field:
     """A value that differs. `path` is empty if it is the whole outcome, such as a disconnect."""
@@ -86,6 +96,11 @@ class Difference:
     is_preparation: bool = False
     after: str = ""  # an earlier write of the scenario after which the brokers' states differ
     before: tuple[Exchange, ...] = ()  # the earlier requests that explain it
+    first_crash: str = ""  # the id of the first check during which the broker failed in this way
+
+    @property
+    def is_unanswered(self) -> bool:
+        return isinstance(self.request, dict) and not isinstance(self.actual, dict)
 
     @property
     def label(self) -> str:
@@ -103,10 +118,16 @@ class Check:
     differences: list[Difference] = field(default_factory=list)
     steps: int = 1
     not_compared: list[str] = field(default_factory=list)  # names of steps
+    obstacle: Obstacle | None = None
     # The rows of a test in the matrix.
     items: frozenset[int] = frozenset()
     client: str | None = None
     asked: frozenset[tuple[str, int]] = frozenset()  # APIs and versions of its raw requests
+
+    def unjudged(self, obstacle: Obstacle, detail: str = "") -> Check:
+        """Return this check without a verdict."""
+        reason = f"{obstacle}{detail}"
+        return Check(self.id, self.area, reason=reason, steps=self.steps, obstacle=obstacle)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -125,6 +146,7 @@ class Run:
     seconds: float = 0
     checks: list[Check] = field(default_factory=list)
     ended: str | None = None
+    is_out_of_time: bool = False  # whether --timeout is what ended it
     left_behind: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     served: dict[int, range] = field(default_factory=dict)  # the broker's versions, by API key

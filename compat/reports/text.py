@@ -120,7 +120,7 @@ def as_summary(document: Document) -> str:
         lines += ["", f"No longer different, so remove from the baseline ({len(gone)}):"]
         lines += [f"  {one['step']}: {one['field']}" for one in gone[:FINDINGS_MAX]]
         lines += ["  ..."] * (len(gone) > FINDINGS_MAX)
-    lines += ["", *remarks(document), headline(document)]
+    lines += ["", *remarks(document), *_quoted(headline(document))]
     # Line breaks are escaped too, so that a broker's text cannot pose as a line of the summary.
     shown = (printable(cut(line, LINE_CHARACTERS_MAX)) for line in lines)
     return "\n".join(shown) + "\n"
@@ -186,6 +186,12 @@ def field_rows(example: Document) -> list[tuple[str, Tree, Tree]]:
     return rows
 
 
+def _quoted(text: str) -> list[str]:
+    """Return a text's lines. All but the first are marked, since they may be the broker's."""
+    first, *others = text.split("\n")
+    return [first, *(f"    | {line}" for line in others if line)]
+
+
 def _finding(finding: Document) -> list[str]:
     times = f" ({finding['count']} times)" if finding["count"] > 1 else ""
     lines = [f"[{finding['severity']}] {finding['title']}{times}", f"  {finding['why']}"]
@@ -197,7 +203,8 @@ def _finding(finding: Document) -> list[str]:
         if example["step"]:
             lines.append(f"  step:   {step_text(example)}")
         if example["failure"]:
-            lines.append(f"  failed: {example['failure'].splitlines()[0]}")
+            failure = _quoted(f"  failed: {example['failure']}")
+            lines += failure if finding["is_crash"] else failure[:1]
         show = str if example["failure"] else json.dumps  # a test's values are text already
         for path, *values in field_rows(example)[:2]:
             expected, actual = (cut(show(one), 120) for one in values)

@@ -140,11 +140,9 @@ async def open_group(
     output = leader.stdout
     pipe = os.fstat(output.fileno()).st_ino if isinstance(output, trio.lowlevel.FdStream) else 0
     group = ProcessGroup(leader, mark, pipe)
-    script = descendants.__file__
-    killing = [sys.executable, "-I", "-S", script, str(leader.pid), mark, str(pipe)]
     try:
         with trio.CancelScope(shield=True):
-            guarding = [SHELL, "-c", _GUARD, "kbroker-guard", last_resort, *killing]
+            guarding = _guarding(leader.pid, last_resort, mark, pipe)
             guard = await _start(guarding, environment, subprocess.PIPE, quiet, quiet)
         yield group
     finally:
@@ -157,6 +155,42 @@ async def open_group(
                 await guard.wait()
                 assert guard.stdin is not None
                 await guard.stdin.aclose()
+
+
+class ShellSession:
+    """A shell command and the processes in its session, for a caller that does not use Trio."""
+
+    def __init__(self, command: str, output: IO[bytes]) -> None:
+        self.leader = subprocess.Popen(
+            [SHELL, "-c", command],
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,
+        )
+        self._descendants = descendants.Descendants(self.leader.pid)
+        guarding = _guarding(self.leader.pid)
+        self._guard = subprocess.Popen(guarding, stdin=subprocess.PIPE, start_new_session=True)
+
+    def send(self, number: signal.Signals) -> None:
+        if self.is_alive():
+            self._descendants.send(number)
+
+    def is_alive(self) -> bool:
+        self._descendants.has_leader = has_leader = self.leader.poll() is None
+        # A second look, since a listing misses a child whose parent forks and ends during it.
+        return has_leader or bool(self._descendants.find() or self._descendants.find())
+
+    def close(self) -> None:
+        """Dismiss the guard, once the processes have been killed."""
+        self._guard.kill()
+        self._guard.communicate()
+
+
+def _guarding(leader: int, last_resort: str = "", mark: str = "", pipe: int = 0) -> list[str]:
+    """Return the command of a guard, which kills the descendants when its input closes."""
+    killing = [sys.executable, "-I", "-S", descendants.__file__, str(leader), mark, str(pipe)]
+    return [SHELL, "-c", _GUARD, "kbroker-guard", last_resort, *killing]
 
 
 async def _start(

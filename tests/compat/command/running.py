@@ -13,7 +13,6 @@ import pytest
 from kbroker.cli import main
 from kbroker.compat import apache, login
 from kbroker.compat.leftovers import Asker
-from kbroker.compat.raw import RawClient
 from kbroker.wire.messages.list_groups import ListGroupsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
 from tests.kit.signals import restore_signals
@@ -71,7 +70,6 @@ def started(folder, bootstrap, *words, **variables):
 def in_this_process(*words):
     """Return the command's status. This saves a start, and undoes what it sets for its process."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(RawClient, "terms", None)
         patch.setenv(login.FILE_VARIABLE, "")
         patch.setenv(login.FOLDER_VARIABLE, "")
         try:

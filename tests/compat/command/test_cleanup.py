@@ -70,7 +70,7 @@ def cluster(monkeypatch):
     cluster = Cluster()
 
     class Asker(leftovers.Asker):
-        def __init__(self, _host, port):
+        def __init__(self, _host, port, terms):
             if port == cluster.unreachable:
                 raise ConnectionRefusedError("down")
             self._node, self.served = port, dict.fromkeys(ApiKey, range(99))

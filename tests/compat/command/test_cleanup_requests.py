@@ -130,14 +130,13 @@ def test_transactions_end_first_then_groups_then_their_configs_and_topics_last(s
     assert sent("Metadata")[-1].topics is None
 
 
-def test_cleanup_reports_names_that_remain_after_its_time_limit(serve, monkeypatch):
-    monkeypatch.setattr(RawClient, "terms", Terms(Guard(""), None, 1))
+def test_cleanup_reports_names_that_remain_after_its_time_limit(serve):
     responses = {
         "ListTransactions": {"transaction_states": [{"transactional_id": "t-mark-"}]},
         "ListGroups": {"groups": [{"group_id": "g-mark-"}]},
         "ListConfigResources": {"config_resources": [{"resource_name": "c-mark-"}]},
     }
-    left = leftovers.remove(serve(responses), "mark")
+    left = leftovers.remove(serve(responses), "mark", Terms(Guard(""), None, 1))
     assert left == ["t-mark-", "g-mark-", "the configs of c-mark-"]
     assert 3 <= leftovers.time.now < 5
 

@@ -181,16 +181,13 @@ def test_every_name_in_a_write_must_be_the_runs_own(guard, api):
     ("newest", "setting", "passes"), [(4, None, True), (3, None, False), (5, "false", False)]
 )
 def test_offsets_are_committed_in_transactions_only_if_the_broker_verifies_them(
-    newest, setting, passes, monkeypatch
+    newest, setting, passes
 ):
-    monkeypatch.setattr(RawClient, "terms", None)
     target = Target(None, {}, 1, {}, {ApiKey.TXN_OFFSET_COMMIT: range(newest + 1)})
     target.settings["transaction.partition.verification.enable"] = setting, 4
-    target.impose_terms("a", 1, is_disposable=False)
+    guard = target.terms("a", 1, is_disposable=False).guard
     with nullcontext() if passes else pytest.raises(Unsafe, match="hanging transaction"):
-        RawClient.terms.guard.check(
-            frame("TXN_OFFSET_COMMIT", 3, group_id="g-ar-", transactional_id="t-ar-")
-        )
+        guard.check(frame("TXN_OFFSET_COMMIT", 3, group_id="g-ar-", transactional_id="t-ar-"))
 
 
 @pytest.mark.parametrize(

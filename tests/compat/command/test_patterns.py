@@ -6,10 +6,11 @@ import pytest
 
 from kbroker.compat.reports.areas import AREAS
 from kbroker.compat.reports.baseline import Accepted, Baseline, read_baseline
+from kbroker.compat.reports.findings import findings_of
 from kbroker.compat.reports.renewing import renewed
-from kbroker.compat.reports.results import Check, Outcome
+from kbroker.compat.reports.results import BROKER_FAILS, Check, Outcome
 
-from .runs import KNOWN, error, findings
+from .runs import KNOWN, error, failed, findings
 
 ALL_AREAS = [Check(area, area) for area in AREAS]
 RENAMED = "a/test_every_advertised_version_of_common_apis_returns_x"
@@ -61,3 +62,17 @@ def test_many_steps_become_a_pattern_unless_they_risk_data(expected, steps):
     assert [len(one.steps) for one in baseline.entries] == [steps]
     found = findings(*checks, error(expected, "INVALID_RECORD", step="a"), baseline=baseline)
     assert [(one["accepted"], one["count"]) for one in found] == [(False, 1), (True, 5)]
+
+
+def test_a_crash_is_accepted_by_its_api_in_any_check_and_by_an_older_entry_in_its_own():
+    def crash(name, api):
+        return failed(BROKER_FAILS, f"behaviour.groups/test_{name}", api=api, request={})
+
+    def is_accepted(baseline, check):
+        return findings_of([check], baseline)[0].is_accepted
+
+    older = Baseline([Accepted((BROKER_FAILS,), ("behaviour.groups/test_a",))])
+    checks = crash("a", "Fetch"), crash("b", "Fetch"), crash("b", "Produce")
+    assert [is_accepted(renewed(None, checks[:1]), one) for one in checks] == [True, True, False]
+    assert [is_accepted(older, one) for one in checks] == [True, False, False]
+    assert older.gone(checks) == []

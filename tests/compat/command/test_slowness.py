@@ -74,7 +74,7 @@ def test_a_pause_excuses_timeouts_and_their_effects_on_groups(failure):
     [
         *((pause, inf, "") for pause in ((0, 9), (21, 30))),
         *((pause, inf, "too slow") for pause in ((12, 15), (5, 15), (15, 25), (5, 25))),
-        ((0, 9), 15, "ended"),
+        ((0, 9), 15, "the run "),
         ((0, 9), 25, ""),
     ],
 )
@@ -85,7 +85,7 @@ def test_a_pause_or_failure_excuses_only_the_checks_that_it_met(pause, failed_at
     watch._pauses.append(pause)
     if failed_at < inf:
         watch.failure, watch.well_at = "does not respond", failed_at
-    (found,) = worker.results("ended", watch)
+    (found,) = worker.results(watch, is_complete=False)
     assert (found.reason[:8], bool(found.differences)) == (reason, not reason)
 
 

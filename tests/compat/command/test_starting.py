@@ -19,6 +19,7 @@ PYTHON = shlex.quote(sys.executable)
 KBROKER = f"{PYTHON} -m kbroker serve --listen {{host}}:{{port}} --data {{data}}"
 FATAL, OTHER = "fetch.offsets/Fetch/v12", "api_versions.cluster/DescribeCluster/v1"
 BOTH = checks("fetch.offsets", OTHER)
+PREPARED = "behaviour.groups/test_every_heartbeat_version_succeeds_for_a_stable_member"
 KEEPS_DATA = "behaviour.restarts/test_the_broker_keeps_data_across_a_restart"
 
 
@@ -44,10 +45,26 @@ def test_a_crash_is_one_cause_with_its_request_and_the_run_goes_on(broker, proxy
     assert (example["api"], example["version"], bool(example["request"])) == ("Fetch", 12, True)
     assert "status 3" in example["failure"]
     assert "panic: index out of range" in example["failure"]
+    assert "\n    | panic: index out of range\n    | main.serve(" in ended.out
     assert shlex.split(finding["repeat"])[2:5] == ["--start", proxy, "--as"]
     assert FATAL in (tmp_path / "known.toml").read_text()
     assert (ended.report["left_behind"], names_on(broker)) == ([], names)
     assert not is_listening(ended.report["target"].split(":")[1])
+
+
+def test_a_request_that_many_tests_prepare_with_is_one_cause_and_is_not_sent_again(proxy, tmp_path):
+    proxy = proxy.replace(" 1 12", " 9 -1")
+    words = "--start", proxy, "--at-once=2", "--write-baseline=known.toml"
+    ended = compat(tmp_path, "", *words, *checks(PREPARED, "group_offsets.committed"))
+    (finding,) = ended.report["findings"]
+    assert finding["example"]["api"] == "OffsetFetch"
+    # Further crashes show that the version does not matter, and neither do the other fields.
+    assert ended.err.count("The broker fails in") <= 3
+    outcomes = [outcome for name, outcome in ended.outcomes().items() if PREPARED in name]
+    assert outcomes.count(("equal", "")) >= len(outcomes) - 2 > 2
+    # In another run, another check is the first to send it.
+    other = checks("behaviour.groups/test_a_member_without_a_common_protocol_is_refused")
+    assert compat(tmp_path, "", "--start", proxy, "--baseline=known.toml", *other).status == 0
 
 
 @pytest.mark.full
@@ -65,6 +82,15 @@ def test_a_hang_is_blamed_on_the_first_request_without_a_response(proxy, tmp_pat
     assert (ended.different, ended.report["left_behind"]) == ([FATAL], [])
 
 
+@pytest.mark.full
+def test_checks_are_repeated_after_the_broker_has_stalled_while_probes_succeed(proxy, tmp_path):
+    tests = checks("behaviour.fetch/test_every_fetch_version_returns_the_records")
+    words = "--start", f"STALL=1 {proxy.replace(' 1 12', ' 1 4')}", "--request-timeout=5"
+    ended = compat(tmp_path, "", *words, "--at-once=2", *tests)
+    assert ended.different == ["run"]
+    assert ended.report["totals"]["equal"] >= len(ended.report["checks"]) - 4
+
+
 def test_a_skipped_check_is_not_sent_even_by_the_rest_of_its_scenario(proxy, tmp_path):
     words = *checks("fetch.offsets/Fetch/v4", OTHER), "--skip=*/Fetch/v12"
     ended = compat(tmp_path, "", "--start", proxy, *words)
@@ -78,6 +104,12 @@ def test_a_command_that_ends_at_once_is_reported_with_its_output(tmp_path):
     ended = compat(tmp_path, "", "--start", "echo no {port} {such}; exit 7")
     assert (ended.status, "exits with status 7" in ended.report["ended"]) == (2, True)
     assert ended.report["ended"].endswith(" {such}")
+
+
+def test_both_ends_of_a_long_output_are_shown_line_by_line_if_the_broker_does_not_start(tmp_path):
+    ended = compat(tmp_path, "", "--start", "echo unknown flag; seq 5000; exit 2 # {port}")
+    assert "\n    | unknown flag\n    | 1\n" in ended.out
+    assert ended.out.endswith("\n    | 4999\n    | 5000\n")
 
 
 def test_nothing_starts_without_an_address_or_at_one_that_is_in_use(broker, tmp_path):
@@ -95,6 +127,14 @@ def test_a_clean_stop_waits_for_the_children_of_the_shell(proxy, tmp_path):
     assert (tmp_path / "data" / "flushed").exists()
 
 
+def test_a_broker_that_a_wrapper_moves_to_another_process_group_is_ended(proxy, tmp_path):
+    wrapper = "import os, sys; os.setpgid(0, 0); os.execvp(sys.argv[1], sys.argv[1:])"  # as timeout
+    address = Address(*free_ports(1))
+    broker = starting.StartedBroker(f"{PYTHON} -c '{wrapper}' {proxy}; true", address, tmp_path)
+    broker.start(print)
+    assert (broker.stop(signal.SIGTERM, print), is_listening(address.port)) == (True, False)
+
+
 def test_a_broker_that_ignores_sigterm_is_killed(proxy, tmp_path, monkeypatch):
     monkeypatch.setattr(starting, "STOP_TIMEOUT_S", 0)
     broker = starting.StartedBroker(f"trap '' TERM; {proxy}", Address(*free_ports(1)), tmp_path)
@@ -107,7 +147,11 @@ def test_a_broker_that_ignores_sigterm_is_killed(proxy, tmp_path, monkeypatch):
 def test_the_broker_ends_with_the_command(tmp_path, number):
     (port,) = free_ports(1)
     with started(
-        tmp_path, f"127.0.0.1:{port}", "--start", KBROKER, TMPDIR=str(tmp_path)
+        tmp_path,
+        f"127.0.0.1:{port}",
+        "--start",
+        f"timeout 600 {KBROKER}; true",
+        TMPDIR=str(tmp_path),
     ) as running:
         until(lambda: is_listening(port))
         running.process.send_signal(number)
@@ -132,7 +176,7 @@ def test_a_broker_that_keeps_its_data_passes_every_test_of_restarts(tmp_path):
 
 @pytest.mark.full
 def test_a_broker_that_keeps_nothing_is_one_cause(tmp_path):
-    words = "--start", f"{KBROKER}/$$", "--area=restarts", "--request-timeout=10"
+    words = "--start", f"{KBROKER}/$$", "--area=restarts", "--request-timeout=900", "--timeout=100"
     ended = compat(tmp_path, "", *words)
     assert ended.different == [f"{KEEPS_DATA}[SIGTERM]", f"{KEEPS_DATA}[SIGKILL]"]
     assert (len(ended.report["findings"]), ended.report["totals"]["equal"]) == (1, 0)

@@ -13,8 +13,7 @@ from kbroker.compat.command import main, progress, rounds, supervising
 from kbroker.compat.command.plan import DONE, PLANNED, STARTED, Events, RunPlan
 from kbroker.compat.command.target import Target
 from kbroker.compat.command.watching import Watch
-from kbroker.compat.raw import RawClient
-from kbroker.compat.reports.results import Check, Difference, Outcome
+from kbroker.compat.reports.results import Check, Difference, Obstacle, Outcome
 
 from .running import compat
 from .scripted import Clock
@@ -44,7 +43,7 @@ class Stage:
         patch.setattr(supervising.subprocess, "Popen", self._start)
         patch.setattr(supervising.os, "killpg", lambda _, number: self.calls.append(number.name))
         patch.setattr(rounds, "survey", lambda *_: target)
-        patch.setattr(rounds, "Watch", lambda _: self.watch)
+        patch.setattr(rounds, "Watch", lambda *_: self.watch)
         patch.setattr(main, "noting_signals", lambda: nullcontext(self.signals))
         patch.setattr(rounds, "why_unfit", lambda *_: self.calls.append("trial") or self.unfit)
         patch.setattr(rounds, "remove", self._remove)
@@ -56,9 +55,9 @@ class Stage:
             self.plan = pickle.load(file)
         return self
 
-    def _remove(self, _broker, session):
+    def _remove(self, _broker, session, terms):
         self.calls.append("remove")
-        self.session, self.terms = session, RawClient.terms
+        self.session, self.terms = session, terms
         return ["a topic"]
 
     def wait(self, timeout=None):
@@ -165,7 +164,7 @@ def test_a_failed_worker_makes_the_run_incomplete_and_its_last_words_are_redacte
 
 
 def test_a_check_that_never_ends_has_crashed_and_slow_checks_are_counted(stage):
-    stage.steps[2:] = [done(FIRST, Outcome.NOT_JUDGED, reason="too slow to judge: why")]
+    stage.steps[2:] = [done(FIRST, Outcome.NOT_JUDGED, obstacle=Obstacle.TOO_SLOW)]
     ended = stage.run()
     assert ended.outcomes()[SECOND] == ("not judged", "its process crashed in a client library")
     assert ended.report["notes"][0].startswith("Checks that were too slow to judge: 1.")
@@ -198,6 +197,26 @@ def test_a_written_baseline_makes_the_same_run_pass(stage):
         stage.steps, stage.returncode = list(steps), None
         ended = stage.run(option, "known.toml")
         assert (ended.status, "1 of 2 checks done, 1 different" in ended.err) == (status, True)
+
+
+def test_a_run_that_is_out_of_time_writes_a_baseline_that_remembers_what_it_did_not_judge(stage):
+    def differs(name, place):
+        failed = [Difference(step="", failure="no", place=place)]
+        return done(name, Outcome.DIFFERENT, differences=failed)
+
+    def status(option, *steps):
+        stage.steps, stage.returncode = [*BEGUN, *steps], None
+        return stage.run(option, "known.toml", "--timeout=6").status
+
+    known, stuck = differs(FIRST, "here"), [int] * 9
+    assert status("--write-baseline", known, *stuck) == 2
+    assert status("--baseline", known, differs(SECOND, "there")) == 0
+    assert status("--baseline", differs(FIRST, "elsewhere"), done(SECOND)) == 1
+    # Once a check has been judged, it stays so, even if a later run does not reach it.
+    assert status("--write-baseline", known, differs(SECOND, "there")) == 1
+    assert status("--write-baseline", known, *stuck) == 2
+    assert status("--baseline", known, differs(SECOND, "there")) == 0
+    assert status("--baseline", known, differs(SECOND, "elsewhere")) == 1
 
 
 def test_the_list_is_in_the_order_of_the_areas_and_touches_no_broker(stage):

@@ -14,7 +14,6 @@ ONE = {"brokers": [{"node_id": 7, "host": "a", "port": 1}]}
 
 @pytest.fixture
 def survey(monkeypatch):
-    monkeypatch.setattr(RawClient, "terms", None)
     monkeypatch.setattr(login, "chosen", lambda: "the login")
 
     def run(responses=(), host="given", **newest):
@@ -74,8 +73,7 @@ def test_existing_topics_and_groups_are_foreign_and_so_are_the_ids_of_internal_t
     found = survey({"Metadata": ONE | {"topics": topics}, "ListGroups": groups}, ListGroups=0)
     assert found.foreign_names == {"orders", "without-id", "readers"}
     assert target.Asker.sent[0][2].topics is None
-    found.impose_terms("a", 3, is_disposable=False)
-    guard = RawClient.terms.guard
+    guard = found.terms("a", 3, is_disposable=False).guard
     assert (guard.mark, guard.is_disposable) == ("-ar-", False)
     assert guard.foreign_topic_ids == {b"o" * 16, b"i" * 16}
     assert guard.foreign_names == found.foreign_names
@@ -88,11 +86,11 @@ def test_connections_get_the_login_the_timeout_the_routes_and_in_a_cluster_a_hom
     survey, nodes, home
 ):
     found = survey(listing(nodes))
-    terms = RawClient.terms
+    terms = target.Asker.terms
     assert terms == type(terms)(terms.guard, "the login", 5)
     assert not terms.guard.is_disposable
-    found.impose_terms("a", 3, is_disposable=True)
-    terms = RawClient.terms
+    assert RawClient.terms is None
+    terms = found.terms("a", 3, is_disposable=True)
     assert terms == type(terms)(terms.guard, "the login", 3, {("a", 9): ("given", 9)}, home)
     assert terms.guard.is_disposable
     assert found.side == type(found.side)("a", 9, 7, found.served, {2: 8} if home else {})

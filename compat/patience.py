@@ -1,0 +1,37 @@
+"""Shortens the wait of a preparation that only ever times out, since every test would repeat it."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from kbroker.compat.kit.waiting import TIMEOUT_S, WaitTimeout
+from kbroker.compat.raw import RawClient
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+HOPELESS_SHARE = 0.1  # of the usual wait
+
+
+@contextmanager
+def patience(name: str) -> Iterator[float]:
+    """Yield the seconds that a preparation may wait, and note whether it times out."""
+    if not (folder := RawClient.terms and RawClient.terms.waits):
+        yield TIMEOUT_S
+        return
+    worked, timed_out = folder / f"{name}.worked.wait", folder / f"{name}.timed-out.wait"
+    is_hopeless = timed_out.exists() and not worked.exists()
+    try:
+        yield RawClient.capped(TIMEOUT_S) * (HOPELESS_SHARE if is_hopeless else 1)
+    except (TimeoutError, WaitTimeout):
+        timed_out.touch()
+        raise
+    worked.touch()
+
+
+def forget_waits() -> None:
+    """Forget how the waits have ended, since the broker has restarted."""
+    if folder := RawClient.terms and RawClient.terms.waits:
+        for path in folder.glob("*.wait"):
+            path.unlink()
