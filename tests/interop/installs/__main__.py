@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -58,6 +59,10 @@ RECORD_TESTS = (
 CHECKS = (
     *("fetch.waiting", "behaviour.headers"),
     "clients.groups/test_a_second_holder_of_an_instance_id_fences_the_first[librdkafka]",
+)
+# All that use a stock client.
+CLIENT_CHECKS = (
+    *("clients", "behaviour.compaction", "behaviour.consumer_groups", "behaviour.share_groups"),
 )
 # The first that runs on Python 3.11, with its oldest pluggy; and those of Debian 12.
 OLD_PYTESTS = (("pytest==6.2.5", "pluggy==0.13.1"), ("pytest==7.2.1", "pluggy==1.0.0"))
@@ -167,7 +172,16 @@ class Install:
         if "needs the extra compat. Install it: " not in said:
             raise SystemExit(f"Without its extra, kbroker compat said {said!r}.")
 
-    def check_suite(self, folder: Path) -> None:
+    def check_lowest_versions(self, folder: Path) -> None:
+        """Run the suite's stock clients with the lowest versions that its extra allows."""
+        project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+        wanted = [one for one in project["optional-dependencies"]["compat"] if "kbroker" not in one]
+        pins = [re.sub(",.*", "", one).replace(">=", "==") for one in wanted]
+        if unbounded := [one for one in pins if "==" not in one]:
+            raise SystemExit(f"The extra compat gives no lowest version of {unbounded}.")
+        self.check_suite(folder, CLIENT_CHECKS, PYTHONPATH=str(self.cached("lowest", pins, *pins)))
+
+    def check_suite(self, folder: Path, checks: tuple[str, ...] = CHECKS, **variables: str) -> None:
         """Run a few checks in a project whose files would break them, if they were read."""
         for name in ("conftest.py", "compat/__init__.py", "tests/__init__.py"):
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
@@ -175,11 +189,11 @@ class Install:
         (folder / "pytest.ini").write_text("[pytest]\naddopts = --nonsense\n")
         before = _files(folder)
         script = 'cd "$0" && exec python -m kbroker compat --report report.json "$@"'
-        command = ("sh", "-c", script, folder, *(f"--check={one}" for one in CHECKS))
-        self.run("kbroker", "run", "--", *command, PYTEST_ADDOPTS="--nonsense")
+        command = ("sh", "-c", script, folder, *(f"--check={one}" for one in checks))
+        self.run("kbroker", "run", "--", *command, PYTEST_ADDOPTS="--nonsense", **variables)
         report = json.loads((folder / "report.json").read_text())
         equal = [one["id"] for one in report["checks"] if one["outcome"] == "equal"]
-        if not all(any(name.startswith(word) for name in equal) for word in CHECKS):
+        if not all(any(name.startswith(word) for name in equal) for word in checks):
             raise SystemExit(f"kbroker compat found only these equal: {equal}")
         if written := _files(folder) - before - {Path("report.json")}:
             raise SystemExit(f"kbroker compat wrote {written} into a user's project.")
@@ -241,6 +255,9 @@ def main(work: Path, *, is_only_wheel: bool) -> None:
     _begin("old releases of pytest")
     for pins in OLD_PYTESTS:
         oldest.check_old_pytest(*pins)
+
+    _begin("the compatibility suite with its lowest versions")
+    oldest.check_lowest_versions(work / "lowest")
 
     _begin("an editable install without links")
     shutil.rmtree(oldest.package)  # pip would leave pytest's bytecode, which hides the new install
