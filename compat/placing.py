@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
+from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import read_until
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.messages.create_topics import CreatableReplicaAssignment
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
+from kbroker.wire.messages.metadata import MetadataResponse
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
@@ -37,6 +40,20 @@ def placed(topic: CreatableTopic) -> CreatableTopic:
         ]
         topic.num_partitions = topic.replication_factor = -1
     return topic
+
+
+def await_everywhere(broker: Broker, topic: str) -> None:
+    """Wait until each broker of a larger cluster knows a new topic, since a client may ask any."""
+    if home_node() is None:
+        return
+    request = request_for.metadata(topic, allow_auto_topic_creation=False)
+
+    def ask(host: str, port: int) -> MetadataResponse:
+        with RawClient(host, port) as raw:
+            return raw.ask(request, Prefer(12), MetadataResponse)
+
+    for node in ask(broker.host, broker.port).brokers:
+        read_until(partial(ask, node.host, node.port), lambda found: found.topics[0].partitions)
 
 
 def is_coordinated_by(broker: Broker, name: str) -> bool:

@@ -13,6 +13,7 @@ from kbroker.compat import login
 from kbroker.compat.clients.java_client import JavaClient
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.patience import patience
+from kbroker.compat.placing import await_everywhere
 from kbroker.compat.plugin import missing_java
 from kbroker.compat.reports.items import CLIENTS
 
@@ -56,7 +57,9 @@ def new_topic(broker: Broker, unique: Callable[[str], str]) -> Callable[..., str
     """`new_topic(partitions, **config)` makes a topic and gives its name; config keys have _."""
 
     def create(partitions: int = 1, **config: str) -> str:
-        return create_topic(broker.bootstrap, unique("topic"), partitions, **config)
+        name = create_topic(broker.bootstrap, unique("topic"), partitions, **config)
+        await_everywhere(broker, name)
+        return name
 
     return create
 

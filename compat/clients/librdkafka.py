@@ -10,6 +10,7 @@ from kbroker.compat import login
 from kbroker.compat.clients.records import CODECS, Fetched, Position, Record
 from kbroker.compat.kit.waiting import attempts
 
+_NO_LEADER_YET = (KafkaError.NOT_LEADER_FOR_PARTITION, KafkaError._UNKNOWN_PARTITION)
 _TIMEOUT_S = 60.0
 _CONSUME_MAX = 1_000_000  # the most that one call of consume() accepts
 
@@ -103,7 +104,7 @@ class Librdkafka:
                 break
             except KafkaException as error:
                 # This call does not retry by itself, as every other does.
-                if error.args[0].code() != KafkaError.NOT_LEADER_FOR_PARTITION:
+                if error.args[0].code() not in _NO_LEADER_YET:
                     raise
         consumer.close()
         assert found is not None

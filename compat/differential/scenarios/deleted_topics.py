@@ -20,6 +20,7 @@ from kbroker.compat.differential.topic_requests import (
     produce_request,
     usable,
 )
+from kbroker.compat.placing import placed
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.fetch import FetchRequest
@@ -78,7 +79,7 @@ def used(peer: Peer) -> None:
         lambda answer: answer.groups[0].topics[0].partitions[0].committed_offset < 0,
     )
     use(peer, "deleted", topic, group)
-    again = create(new(topic.name))
+    again = create(placed(new(topic.name)))
     peer.quietly(again, peer.last(CreateTopicsRequest), CreateTopicsResponse)
     other = usable(peer, topic.name, 1)
     use(peer, "made again, the old id", topic, group)

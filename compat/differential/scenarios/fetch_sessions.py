@@ -17,6 +17,7 @@ from kbroker.compat.differential.topic_requests import (
     make_topic,
     usable,
 )
+from kbroker.compat.placing import placed
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
@@ -139,7 +140,7 @@ def topics_come_and_go(peer: Peer) -> None:
         delete(peer, topic)
         session.go("deleted")
         session.go("deleted, again")
-        again = create(new(topic.name))
+        again = create(placed(new(topic.name)))
         peer.quietly(again, peer.last(CreateTopicsRequest), CreateTopicsResponse)
         other = usable(peer, topic.name, 1)
         session.go("made again")

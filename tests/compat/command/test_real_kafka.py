@@ -1,6 +1,7 @@
-"""Apache Kafka is the control: no release and no ordinary setting may be blamed."""
+"""Apache Kafka is the control: no release, ordinary setting or number of nodes may be blamed."""
 
 import re
+from functools import partial
 
 import pytest
 
@@ -8,19 +9,22 @@ from kbroker.compat.behaviour.groups import commit, coordinate, join, join_reque
 from kbroker.compat.behaviour.topic_requests import make_topic, produce
 from kbroker.compat.behaviour.transactions import TransactionalProducer
 from kbroker.compat.brokers import HOST, ApacheKafka
+from kbroker.compat.command.assumptions import ONE_BROKER
 from kbroker.compat.differential.recording import SETTINGS
 from kbroker.compat.differential.secured import (
     AUTHORIZING,
     BROKER_LOGIN,
+    CONTROLLER_LOGIN,
     PASSWORD,
     USERS,
     listener_port,
     secured_broker,
 )
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.kit.waiting import until
+from kbroker.compat.kit.waiting import comes_to, until
 from kbroker.compat.raw import RawClient
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
+from tests.interop.quorum.nodes import nodes, started
 
 from .running import compat
 
@@ -32,18 +36,24 @@ AREAS_OF_EVERY_RELEASE = {
     *("groups", "offsets", "transactions", "security", "clients"),
 }
 LONG_MS = 900_000
+SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule required;"
+FOLLOWING = r"behaviour\.(?!cluster|topics)"  # the others count brokers or replicas
+
+
+def broker_count(raw):
+    return len(raw.ask(MetadataRequest(topics=[]), 4, MetadataResponse).brokers)
 
 
 @pytest.fixture
 def start(request):
-    def started(broker):
+    def start_one(broker):
         request.addfinalizer(broker.wipe)
         broker.start()
         with RawClient(broker.host, broker.port) as raw:  # 3.4 responds before it lists itself
-            until(lambda: raw.ask(MetadataRequest(topics=[]), 4, MetadataResponse).brokers)
+            until(lambda: broker_count(raw))
         return broker
 
-    return started
+    return start_one
 
 
 def assert_not_blamed(ended, known_bugs=()):
@@ -56,6 +66,14 @@ def assert_not_blamed(ended, known_bugs=()):
     assert {one["area"] for one in judged} >= AREAS_OF_EVERY_RELEASE
     tests = {one["id"].partition("[")[0] for one in judged if one["id"].startswith("behaviour.")}
     assert len(tests) >= 150
+
+
+def assert_equal(ended, *words):
+    """Assert that the checks with these words in their ids were judged, and so show something."""
+    for word in words:
+        assert {found for name, found in ended.outcomes().items() if word in name} == {
+            ("equal", "")
+        }
 
 
 @pytest.mark.parametrize(("version", "known_bugs"), [("3.4.1", ["KAFKA-16310"]), ("3.9.1", [])])
@@ -72,9 +90,30 @@ def test_an_ordinary_setting_is_not_blamed(start, tmp_path, key, value):
     assert_not_blamed(compat(tmp_path, broker.bootstrap))
 
 
+def test_a_cluster_of_three_nodes_is_not_blamed(tmp_path):
+    settings = {"offsets.topic.replication.factor": "3", "log.retention.check.interval.ms": "2000"}
+    cluster = nodes(tmp_path, ours=frozenset(), settings=settings)
+    with started(cluster):
+        for node in cluster:
+            with RawClient(node.host, node.port) as raw:
+                comes_to(partial(broker_count, raw), 3)
+        ended = compat(tmp_path, cluster[0].bootstrap)
+    assert_not_blamed(ended)
+    assert_equal(ended, "behaviour.leaders/", "behaviour.compaction/", "a_fully_expired_log")
+    # A request to the wrong node would be excused with this reason.
+    excused = {name for name, (_, reason) in ended.outcomes().items() if reason == ONE_BROKER}
+    assert [name for name in excused if re.match(FOLLOWING, name)] == []
+
+
 def test_a_listener_with_sasl_is_not_blamed(start, tmp_path):
     broker = secured_broker(ApacheKafka, tmp_path / "kafka")
     broker.settings = SETTINGS | {k: v for k, v in broker.settings.items() if k not in AUTHORIZING}
+    broker.settings |= {
+        "connections.max.reauth.ms": str(LONG_MS),
+        "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256",
+        f"listener.name.{BROKER_LOGIN.lower()}.scram-sha-256.sasl.jaas.config": SCRAM_MODULE,
+        f"listener.name.{CONTROLLER_LOGIN.lower()}.sasl.enabled.mechanisms": "PLAIN",
+    }
     port = listener_port(start(broker).settings["listeners"], BROKER_LOGIN)
     login = tmp_path / "client.properties"
     login.write_text(
@@ -82,7 +121,9 @@ def test_a_listener_with_sasl_is_not_blamed(start, tmp_path):
         "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required "
         f'username="{USERS[0]}" password="{PASSWORD}";\n'
     )
-    assert_not_blamed(compat(tmp_path, f"{HOST}:{port}", "--command-config", login))
+    ended = compat(tmp_path, f"{HOST}:{port}", "--command-config", login)
+    assert_not_blamed(ended)
+    assert_equal(ended, "behaviour.logins/")
 
 
 def test_the_topics_groups_and_transactions_of_others_are_not_blamed(start, tmp_path):
