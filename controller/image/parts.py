@@ -48,6 +48,9 @@ class PartitionImage:
     left_isr: tuple[tuple[int, int], ...] = field(default=(), compare=False)
     # Brokers whose replica started empty in a replaced log directory.
     emptied: tuple[int, ...] = field(default=(), compare=False)
+    # Likewise derived: each broker that has reported its replica as lost or damaged, and the
+    # directory in which that was. Its broker may return with only that directory replaced.
+    lost_from: tuple[tuple[int, bytes], ...] = field(default=(), compare=False)
 
     @property
     def has_preferred_leader(self) -> bool:
@@ -56,6 +59,10 @@ class PartitionImage:
     def directory_of(self, broker_id: int) -> bytes:
         """Return the directory id of a broker's replica. Raises ValueError if it has none."""
         return self.directories[self.replicas.index(broker_id)]
+
+    def last_directory_of(self, broker_id: int) -> bytes:
+        """Like `directory_of`, but return where a lost or damaged replica was, if that is known."""
+        return dict(self.lost_from).get(broker_id) or self.directory_of(broker_id)
 
 
 @dataclass(slots=True)

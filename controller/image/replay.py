@@ -17,6 +17,8 @@ from kbroker.controller.topic_names import InvalidStoredName, invalid_topic_name
 from kbroker.wire.codes import ResourceType
 
 from .parts import (
+    DAMAGED_DIRECTORY,
+    LOST_DIRECTORY,
     MIGRATING_DIRECTORY,
     NO_LEADER,
     BrokerImage,
@@ -175,7 +177,7 @@ def partition_change(
 def _note_replica_history(
     image: MetadataImage, partition: PartitionImage, record: PartitionChangeRecord
 ) -> None:
-    """Update `left_isr` and `emptied`, before the record is applied to the partition."""
+    """Update `left_isr`, `emptied` and `lost_from`, before the record is applied."""
     if len(partition.replicas) == 1 and record.replicas is None:
         return
     isr = partition.isr if record.isr is None else record.isr
@@ -184,12 +186,22 @@ def _note_replica_history(
     partition.left_isr = tuple((each, left_at[each]) for each in outside if each in left_at)
     emptied = list(partition.emptied)
     if record.directories is not None and record.replicas is None:
-        moves = zip(partition.replicas, partition.directories, record.directories, strict=False)
+        moves = [
+            (each, partition.last_directory_of(each), new)
+            for each, _, new in zip(
+                partition.replicas, partition.directories, record.directories, strict=False
+            )
+        ]
         emptied += [
             each
             for each, old, new in moves
             if each in image.brokers and image.brokers[each].is_replacement(old, new)
         ]
+        partition.lost_from = tuple(
+            (each, old) for each, old, new in moves if new in (LOST_DIRECTORY, DAMAGED_DIRECTORY)
+        )
+    elif record.replicas is not None:
+        partition.lost_from = tuple(x for x in partition.lost_from if x[0] in record.replicas)
     partition.emptied = tuple(each for each in outside if each in emptied)
 
 

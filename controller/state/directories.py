@@ -125,7 +125,7 @@ def _assign(
         elr_enabled=image.elr_enabled,
     )
     was_lost = partition.directory_of(broker_id) in (LOST_DIRECTORY, DAMAGED_DIRECTORY)
-    broker, former = image.brokers[broker_id], partition.directory_of(broker_id)
+    broker, former = image.brokers[broker_id], partition.last_directory_of(broker_id)
     if len(partition.replicas) > 1 and broker.is_replacement(former, directory):
         change = without_emptied(image, f"{topic.name}-{index}", partition, broker_id, change)
         was_lost = True

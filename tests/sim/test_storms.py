@@ -193,6 +193,11 @@ KEPT = {
     "a reader without a leader epoch was out of range at a follower": RecordStorm.of(6099, nodes=3),
     "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),
     "batches stored behind an unacknowledged one made it expire": RecordStorm.of(56, nodes=3),
+    "a replica that had been reported as lost led on a new disk": replace(
+        RecordStorm.of(972305738, nodes=3),
+        release="3.9",
+        features=(COMPACTED_TRANSACTIONS, AUTHORIZER, MISTAKES, RANDOM_TURNS),
+    ),
     "a killed node waited for a thread that the simulator had ended": without_overload(
         5368, nodes=5
     ),

@@ -3,7 +3,12 @@
 import pytest
 
 from kbroker.controller.features import ELIGIBLE_LEADER_REPLICAS
-from kbroker.controller.image.parts import LOST_DIRECTORY, NO_LEADER, LeaderRecovery
+from kbroker.controller.image.parts import (
+    DAMAGED_DIRECTORY,
+    LOST_DIRECTORY,
+    NO_LEADER,
+    LeaderRecovery,
+)
 from kbroker.controller.state.elect_leaders import elect
 from kbroker.controller.state.elections import Election
 from tests.controller.parts import LEVELS, SCHEMA, Cluster, topic
@@ -41,6 +46,23 @@ def test_a_partition_stays_leaderless_until_the_best_replica_with_data_returns(
     cluster.heartbeat(2)
     cluster.heartbeat(3)
     assert (partition.leader, partition.isr) == (leader, [leader])
+
+
+@pytest.mark.parametrize("elr", [0, 1])
+@pytest.mark.parametrize("lost", [LOST_DIRECTORY, DAMAGED_DIRECTORY], ids=["lost", "damaged"])
+def test_a_last_leader_whose_replica_was_lost_does_not_lead_after_one_disk_is_replaced(elr, lost):
+    cluster, partition = stopped(elr)
+    kept, new = b"kept directory 1", b"new directory  1"
+    cluster.register(1, incarnation=2, directories=[partition.directory_of(1), kept])
+    cluster.heartbeat(1)
+    assign(cluster, lost, 0)
+    cluster.heartbeat(1, want_fence=True)
+    cluster.register(1, incarnation=2, directories=[new, kept])
+    cluster.heartbeat(1)
+    assign(cluster, new, 0)
+    assert partition.leader == NO_LEADER
+    cluster.heartbeat(3)
+    assert (partition.leader, partition.isr) == (3, [3])
 
 
 @pytest.mark.parametrize("is_clean", [False, True])
