@@ -121,7 +121,7 @@ def test_a_test_with_other_values_is_ranked_by_its_subject():
     modules = {
         DATA: """idempotence read_committed markers transactions timeouts_and_fencing expiry
         unstable_offsets offset_commits commits dense_offsets million codecs compaction
-        list_offsets positions leader_epochs""",
+        list_offsets positions leader_epochs produced_batches""",
         CLIENTS: """share_groups produce_limits log_append_time fetch groups handshake framing
         topics configs cluster""",
     }
