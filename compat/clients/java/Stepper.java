@@ -1,16 +1,17 @@
-// A producer with Java's default settings that writes to partition 0, one step for each input line.
+// A producer that writes to partition 0, one step for each input line.
 //
-//   Stepper BOOTSTRAP TOPIC
+//   Stepper BOOTSTRAP TOPIC [KEY=VALUE]...
 //
 //   send VALUE   sends a record in a batch of its own
 //   leader ID    waits until the producer knows that this broker leads
+//   pid          prints the process id
 //   results      prints each record's offset or error
 
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.Map;
+import java.util.HashMap;
 import java.util.StringJoiner;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
@@ -24,8 +25,13 @@ public final class Stepper {
 
     public static void main(String[] args) throws Exception {
         String topic = args[1];
-        var producer = new KafkaProducer<>(Map.<String, Object>of("bootstrap.servers", args[0]),
-            new StringSerializer(), new StringSerializer());
+        var config = new HashMap<String, Object>();
+        config.put("bootstrap.servers", args[0]);
+        for (int i = 2; i < args.length; i++) {
+            String[] setting = args[i].split("=", 2);
+            config.put(setting[0], setting[1]);
+        }
+        var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer());
         var sent = new ArrayList<Future<RecordMetadata>>();
         var input = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = input.readLine()) != null; ) {
@@ -37,6 +43,7 @@ public final class Stepper {
                     Thread.sleep(STEP_MS);
                 }
                 case "leader" -> awaitLeader(producer, topic, Integer.parseInt(words[1]));
+                case "pid" -> output.add(Long.toString(ProcessHandle.current().pid()));
                 case "results" -> {
                     for (var each : sent) {
                         try {

@@ -1,5 +1,6 @@
 """Stock producers have five batches in flight to a leader that does not respond."""
 
+import os
 import signal
 import time
 
@@ -10,6 +11,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from kbroker.compat import apache
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
 from kbroker.compat.line_process import LineProcess
+from tests.interop.quorum.nodes import BROKER, CONTROLLER, nodes, started
 from tests.interop.replication import cluster_admin
 
 TOPIC = "t"
@@ -104,3 +106,44 @@ def test_librdkafka_stores_no_record_twice_when_an_earlier_one_times_out(tmp_pat
 
         assert errors == [None, KafkaError._MSG_TIMED_OUT, None, None, None, None]
         assert stored(leader) == values
+
+
+@pytest.mark.full
+def test_java_stores_no_record_twice_when_an_earlier_one_times_out(tmp_path, java_classes):
+    """It resends the later batches under a new epoch, so they must not have been appended early.
+
+    That happens if a request fails after the delivery timeout of its batch, and before the producer
+    has noticed that timeout. Pausing the producer decides this race.
+    """
+    settings = cluster_admin.SETTINGS | {"broker.session.timeout.ms": "60000"}
+    roles = {1: BROKER, 2: BROKER, 3: BROKER, 4: CONTROLLER}  # so that the quorum stays available
+    cluster = nodes(tmp_path, ours=frozenset(roles), count=4, settings=settings, roles=roles)
+    old_leader, new_leader, follower, _ = cluster
+    command = apache.java_command(
+        *("Stepper", new_leader.bootstrap, TOPIC, "linger.ms=0"),
+        *(f"{kind}.timeout.ms={DELIVERY_TIMEOUT_S * 1000}" for kind in ("request", "delivery")),
+        classes=java_classes,
+    )
+    with started(cluster), LineProcess(command) as producer:
+        create_topic(cluster[:3])
+        pid = int(producer.ask_line("pid"))
+        producer.ask_line("send 0")
+        assert producer.ask_line("results").split() == ["0"]
+
+        follower.send(signal.SIGSTOP)
+        producer.ask_line("send 1")
+        expired_s = time.monotonic() + DELIVERY_TIMEOUT_S
+        time.sleep(DELIVERY_TIMEOUT_S / 2)
+        for value in range(2, 6):
+            producer.ask_line(f"send {value}")
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            old_leader.stop()
+            follower.send(signal.SIGCONT)
+            time.sleep(max(expired_s - time.monotonic(), 0))
+        finally:
+            os.kill(pid, signal.SIGCONT)
+
+        offsets = producer.ask_line("results").split()
+        assert stored(new_leader) == [str(number) for number in range(6)]
+        assert offsets == ["0", "TimeoutException", "2", "3", "4", "5"]
