@@ -22,8 +22,9 @@ if TYPE_CHECKING:
 # percentile of produce latency is 6 ms with Python's default of 5 ms, 2 ms with 0.1 ms, and 0.5 ms
 # with this value.
 SWITCH_S: Final = 0.00003
-# glibc may keep twice as much free. Clients send requests of up to about 1 MiB by default.
-REUSED_BLOCK_BYTES: Final = 4 << 20
+# glibc may keep twice as much free. That holds the blocks or windows of the two large batches that
+# are validated at a time, and lz4's buffer of up to 4 MiB.
+REUSED_BLOCK_BYTES: Final = 8 << 20
 # The collector does run after this many new objects, so a postponement that lasts leaks no more.
 POSTPONED_OBJECTS_MAX: Final = 5_000_000
 _M_ARENA_MAX: Final = -8  # mallopt(3)

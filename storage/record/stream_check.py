@@ -44,10 +44,13 @@ class Window:
         if available >= self.size_bytes:
             return
         position = self.position
-        kept = [memoryview(self.content)[self.at :]]
+        # A piece may have megabytes, and `join` does not copy it if it is all that `kept` holds.
+        kept: list[bytes | memoryview] = []
+        if available > 0:
+            kept.append(memoryview(self.content)[self.at :])
         for piece in self._pieces:
             if piece and available + len(piece) > 0:
-                kept.append(memoryview(piece)[max(-available, 0) :])
+                kept.append(piece if available >= 0 else memoryview(piece)[-available:])
             available += len(piece)
             yield
             if available >= self.size_bytes:

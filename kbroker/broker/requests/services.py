@@ -112,7 +112,7 @@ class Services(NodeServices):
     # Limits the requests that convert between record formats, each of which needs much memory.
     conversions: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
     # Limits the large batches that are validated at a time, each of which holds a decompressor.
-    # More would cost CPU: the windows of four zstd streams exceed the memory that glibc keeps.
+    # More would cost CPU: their buffers must fit into the memory that glibc keeps (`tuning.py`).
     validations: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
     refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
     # Each is called with the id and name of a topic that was created automatically.

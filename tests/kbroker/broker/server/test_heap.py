@@ -76,7 +76,7 @@ with broker_process() if sys.argv[1] == "True" else nullcontext():
     trio.run(start)
 for _ in range(5):
     before = resource.getrusage(resource.RUSAGE_SELF).ru_minflt
-    [bytearray(1 << 20) for _ in range(4)]
+    [bytearray(3 << 20) for _ in range(4)]
 print(resource.getrusage(resource.RUSAGE_SELF).ru_minflt - before)
 """
 
