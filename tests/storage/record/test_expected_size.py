@@ -42,6 +42,12 @@ def test_only_a_stream_of_over_a_mebibyte_is_expected_to_be_large(writer, size):
     assert (expected > ORDINARY_BYTES) == (size > ORDINARY_BYTES)
 
 
+@pytest.mark.parametrize("size", [1_000_000, 1_100_000])
+def test_a_zstd_block_of_one_repeated_byte_counts_as_full(size):
+    expected = expected_bytes(Codec.ZSTD, memoryview(zstd_without_size(bytes(size))))
+    assert size <= expected < size + 128 * 1024
+
+
 @pytest.mark.parametrize("writer", WRITERS)
 def test_a_truncated_or_damaged_stream_raises_no_error(writer):
     codec, write = WRITERS[writer]

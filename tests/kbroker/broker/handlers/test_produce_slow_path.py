@@ -16,7 +16,7 @@ from kbroker.storage.log import validator
 from kbroker.storage.log.validator import ORDINARY_BYTES
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import HEADER, records
-from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.builder import NewRecord, append_record, build_batch
 from kbroker.storage.record.compression import Codec, compress
 from kbroker.turns import driver
 from kbroker.wire.errors import ErrorCode
@@ -200,6 +200,33 @@ async def test_the_batches_of_twelve_producers_are_each_decompressed_once(
             nursery.start_soon(completed, begin(path, *[zeros(size, 1, codec)] * 2))
     assert [each.log_end_offset for each in partitions] == [12, 12]
     assert sum(decompressed) == 24 * (len(zeros(size, 1, Codec.NONE)) - HEADER)
+
+
+async def test_two_large_batches_are_decompressed_at_a_time(path, decompressed):
+    partition = path.add("t", 0)
+    async with trio.open_nursery() as nursery:
+        for _ in range(6):
+            nursery.start_soon(completed, begin(path, zeros(3_000_000)))
+        while not partition.log_end_offset:
+            await trio.lowlevel.checkpoint()
+        assert 5_000_000 < sum(decompressed) < 7_000_000
+
+
+async def test_a_batch_that_waits_only_for_a_new_segment_is_decompressed_once(path, decompressed):
+    partition = path.add("t", 0, config=LogConfig(segment_bytes=len(zeros(1000))))
+    for _ in range(2):
+        assert await codes(begin(path, zeros(1000))) == [ErrorCode.NONE]
+    assert (len(partition.log.segments), len(decompressed)) == (2, 2)
+
+
+async def test_a_small_batch_whose_records_are_encoded_again_takes_turns(path):
+    partition = path.add("t", 0, config=LogConfig(compression_type="lz4"))
+    payload = bytearray()
+    for _ in range(2000):
+        append_record(payload, 0, 0, b"k", None)  # all have the same offset delta
+    result = begin(path, sealed(zeros(1, 2000, Codec.NONE), payload))
+    assert (await each_turn(result, lambda: partition.log_end_offset)).count(0) > 14
+    assert partition.log_end_offset == 2000
 
 
 async def test_a_batch_that_understates_its_size_repeats_only_its_first_step(path, decompressed):
