@@ -40,7 +40,7 @@ from .drawn import Fault
 from .renewals import WHILE_DOWN, WHILE_FULL, Renewals
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterator
+    from collections.abc import Awaitable, Callable, Iterable, Iterator
 
     from tests.sim.checks.history import History
     from tests.sim.checks.replicas import Replicas
@@ -82,13 +82,14 @@ def mistakes_of(seed: int, last_s: float, brokers: list[int], voter_count: int) 
         yield Fault(round(at_s, 3), kind, round(for_s, 3), rng.choice(brokers))
 
 
-def settings_with_mistakes(seed: int) -> dict[str, str]:
-    """Return broker settings for a seed with mistakes.
+def settings_with_mistakes(faults: Iterable[Fault]) -> dict[str, str]:
+    """Return broker settings for a run with these faults.
 
-    A controller that restarts from a snapshot knows less than one that replays its log, so most
-    seeds write snapshots often, whatever their age.
+    A controller that restarts from a snapshot knows less than one that replays its log, so a run
+    that replaces several disks writes snapshots often, whatever its age. Others need runs without:
+    a snapshot spares a broker without a metadata log all older states.
     """
-    if Random(f"{seed} snapshots").random() < 0.25:
+    if not any(each.kind == NEW_DISKS for each in faults):
         return {}
     return {"metadata.log.max.record.bytes.between.snapshots": "300"}
 

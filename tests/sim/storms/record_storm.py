@@ -191,7 +191,7 @@ class RecordStorm(Storm):
         if OPERATOR in self.features or MISTAKES in self.features:
             settings["log.dirs"] = f"{DATA},{MORE_DATA}"
         if MISTAKES in self.features:
-            settings |= settings_with_mistakes(self.seed)
+            settings |= settings_with_mistakes(self.all_faults)
         if OPERATOR in self.features:
             settings["log.initial.task.delay.ms"] = "0"
             settings["log.retention.check.interval.ms"] = "2000"
