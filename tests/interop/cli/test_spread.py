@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from confluent_kafka import Consumer
 
-from kbroker.compat.clients.committed import read_committed
-from kbroker.compat.clients.writer import Writer
 from tests.interop.chance import seeded
+from tests.interop.committed import read_committed
+from tests.interop.writer import Writer
 
 if TYPE_CHECKING:
     from collections.abc import Callable

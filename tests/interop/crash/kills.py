@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.compat.brokers import BrokerProcess
-    from kbroker.compat.clients.writer import Writer
+    from tests.interop.writer import Writer
 
 PARTITIONS = 3
 ACKED_MIN = 100  # fewer would prove nothing

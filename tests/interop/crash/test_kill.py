@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.clients.conftest import create_topic
-from kbroker.compat.clients.writer import Writer
 from tests.interop.chance import seeded
 from tests.interop.crash.kills import ACKED_MIN, PARTITIONS, await_that, check, kill_under_load
+from tests.interop.writer import Writer
 
 if TYPE_CHECKING:
     from kbroker.compat.fixtures import NewBroker

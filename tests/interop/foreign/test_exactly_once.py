@@ -19,15 +19,15 @@ import pytest
 from kbroker.compat import apache
 from kbroker.compat.behaviour.consumer_groups import describe
 from kbroker.compat.brokers import REPOSITORY
-from kbroker.compat.clients.committed import read_committed
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.clients.member import CONSUMER_PROTOCOL_SETTINGS
-from kbroker.compat.clients.writer import Writer
 from kbroker.compat.raw import RawClient
 from tests.interop.chance import seeded
+from tests.interop.committed import read_committed
 from tests.interop.foreign.environments import CACHE, go_program, node_program
 from tests.interop.replication import cluster_admin
 from tests.interop.streams.inputs import checked_input
+from tests.interop.writer import Writer
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -29,12 +29,12 @@ from typing import TYPE_CHECKING, Final
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from kbroker.compat import apache
-from kbroker.compat.clients.writer import Writer
 from kbroker.compat.kit.waiting import until
 from tests.interop.quorum.node_requests import leader as active_controller
 from tests.interop.replication import cluster_admin
 from tests.interop.replication.load import CLIENTS
 from tests.interop.replication.storm import compile_clients
+from tests.interop.writer import Writer
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -6,9 +6,9 @@ import time
 from typing import TYPE_CHECKING, Final
 
 from kbroker.compat.clients.member import Member
-from kbroker.compat.clients.writer import Writer
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from tests.interop.replication.cluster_admin import bootstrap
+from tests.interop.writer import Writer
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

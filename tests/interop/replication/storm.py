@@ -174,8 +174,8 @@ def run(cluster: list[Node], java_classes: Path, last_s: float, rng: random.Rand
 
 
 def compile_clients(folder: Path) -> Path:
-    """Compile our Java programs and return the folder of their classes."""
-    sources = (SUITE / "clients" / "java").glob("*.java")
+    """Compile the Java programs of the suite and of this folder, and return `folder`."""
+    sources = [*SUITE.glob("clients/java/*.java"), *Path(__file__).parent.glob("java/*.java")]
     return apache.compile_java(sources, folder)
 
 

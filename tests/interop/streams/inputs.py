@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from kbroker.compat.clients.committed import read_committed
+from tests.interop.committed import read_committed
 
 
 def checked_input(writer, bootstrap, partitions):

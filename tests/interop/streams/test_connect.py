@@ -18,11 +18,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat import apache
-from kbroker.compat.clients.committed import read_committed
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import attempts
 from tests.interop.chance import seeded
+from tests.interop.committed import read_committed
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.compat.clients.committed import read_committed
-from kbroker.compat.clients.writer import Writer
 from tests.interop.chance import seeded
+from tests.interop.committed import read_committed
+from tests.interop.writer import Writer
 
 from .application import PARTITIONS, Application
 from .inputs import checked_input

@@ -7,8 +7,8 @@ import pytest
 from confluent_kafka import Producer
 
 from kbroker.client.records.reading import END, Isolation, offsets_for
-from kbroker.compat.clients.committed import read_committed
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
+from tests.interop.committed import read_committed
 from tests.interop.replication import cluster_admin
 from tests.kit.reading import read_to_end
 

@@ -13,9 +13,7 @@ from kbroker import testing
 from kbroker.compat import apache
 from kbroker.compat.behaviour.groups import fetch_offsets
 from kbroker.compat.checking import CHECKS
-from kbroker.compat.clients.committed import read_committed
 from kbroker.compat.clients.conftest import create_topic
-from kbroker.compat.clients.writer import Writer
 from kbroker.compat.kit.waiting import TIMEOUT_S, comes_to
 from kbroker.compat.raw import RawClient
 from kbroker.compat.tool_process import run_tool
@@ -23,6 +21,8 @@ from kbroker.wire.messages.streams_group_describe import (
     StreamsGroupDescribeRequest,
     StreamsGroupDescribeResponse,
 )
+from tests.interop.committed import read_committed
+from tests.interop.writer import Writer
 
 from .application import GROUP, PARTITIONS, SHUT_DOWN, Application
 from .inputs import checked_input

@@ -25,7 +25,6 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
     records_of,
 )
-from kbroker.compat.clients.writer import Writer
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
 from kbroker.compat.raw import RawClient
@@ -39,6 +38,7 @@ from tests.interop.chance import seeded
 from tests.interop.crash.kills import ACKED_MIN, PARTITIONS, check, kill_under_load
 from tests.interop.load import soak
 from tests.interop.load.tasks import Helper
+from tests.interop.writer import Writer
 
 pytestmark = pytest.mark.full
 

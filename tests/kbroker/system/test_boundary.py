@@ -13,8 +13,7 @@ FOLDERS = ("kbroker", "compat", "controller", "storage", "wire")
 # These do not run on Windows, and say so. Their modules must still import there.
 EXCEPTIONS = (
     "kbroker/container/",  # the Linux image
-    "compat/command/",  # `kbroker compat`, and the clients that it signals
-    "compat/clients/writer",
+    "compat/command/",  # `kbroker compat`
 )
 MODULES = re.compile(
     r"fcntl|resource|termios|tty|pty|pwd|grp|select|selectors|ctypes"

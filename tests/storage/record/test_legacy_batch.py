@@ -10,16 +10,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from kbroker.compat.kit.old_batches import (
-    GOLDEN,
-    LAST_OFFSET,
-    RECORDS,
-    STAMP,
-    OldRecord,
-    old_message,
-    old_set,
-    wrapped,
-)
+from kbroker.compat.kit.old_batches import OldRecord, old_message, old_set, wrapped
 from kbroker.storage.errors import (
     CorruptBatch,
     InvalidRecord,
@@ -31,6 +22,7 @@ from kbroker.storage.record.batch import INT64_MAX, LOG_OVERHEAD, MAGIC, Timesta
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.storage.record.record import Record
+from tests.storage.old_golden import GOLDEN, LAST_OFFSET, RECORDS, STAMP
 
 CODECS = (Codec.GZIP, Codec.SNAPPY, Codec.LZ4)
 FIRST_OFFSET = LAST_OFFSET - len(RECORDS) + 1

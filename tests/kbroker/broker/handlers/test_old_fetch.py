@@ -7,7 +7,6 @@ import trio
 
 from kbroker.broker.handlers import fetch, old_fetch
 from kbroker.compat.kit import batches
-from kbroker.compat.kit.old_batches import GOLDEN, RECORDS, STAMP
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.errors import DiskError, InvalidRecord
@@ -18,6 +17,7 @@ from kbroker.storage.record.builder import NewRecord, append_record, build_batch
 from kbroker.storage.record.compression import Codec, decompress
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_parts import NOW_MS
+from tests.storage.old_golden import GOLDEN, RECORDS, STAMP
 
 from .data_path import partition_state
 from .fetching import fill, only, request, wanted

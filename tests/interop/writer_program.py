@@ -3,7 +3,7 @@
     writer_program CLIENT BOOTSTRAP TOPIC PARTITIONS RATE KEY=VALUE...
 
 RATE is in records a second. The keys and values configure librdkafka. What becomes of the records
-comes out in lines (see compat/clients/writer.py). SIGTERM ends it: what is under way is given time.
+comes out in lines (see tests/interop/writer.py). SIGTERM ends it: what is under way is given time.
 At SIGUSR1 it writes on stderr what the client last logged, and where its threads are.
 """
 

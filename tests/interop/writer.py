@@ -10,12 +10,13 @@ from __future__ import annotations
 
 import signal
 import subprocess
+import sys
 import threading
 import time
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat import apache
-from kbroker.compat.programs import IMPORT_ROOT, module_command
+from kbroker.compat.brokers import REPOSITORY
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -63,10 +64,8 @@ class Writer:
                 "Writer", *arguments, flags=apache.SHORT_RUN, classes=java_classes
             )
         else:
-            command = module_command("clients.writer_program", client, *arguments)
-        self._process = subprocess.Popen(
-            command, cwd=IMPORT_ROOT, stdout=subprocess.PIPE, text=True
-        )
+            command = [sys.executable, "-m", "tests.interop.writer_program", client, *arguments]
+        self._process = subprocess.Popen(command, cwd=REPOSITORY, stdout=subprocess.PIPE, text=True)
         self._thread = threading.Thread(target=self._read, daemon=True)
         self._thread.start()
 

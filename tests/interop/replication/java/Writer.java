@@ -1,5 +1,5 @@
 // A producer on Java's client that outlives the deaths of brokers. It says what becomes of its
-// records in the lines of compat/clients/writer.py, and ends on SIGTERM.
+// records in the lines of tests/interop/writer.py, and ends on SIGTERM.
 //
 //   Writer BOOTSTRAP TOPIC PARTITIONS RATE KEY=VALUE...
 

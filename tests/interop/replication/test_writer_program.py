@@ -4,7 +4,7 @@ import math
 import signal
 from collections import deque
 
-from kbroker.compat.clients import writer_program
+from tests.interop import writer_program
 
 
 class PromptSender:
