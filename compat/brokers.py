@@ -177,9 +177,6 @@ class BrokerProcess(Broker):
         raise NotImplementedError
 
     def _await_ready(self, deadline: float) -> None:
-        raise NotImplementedError
-
-    def _await_answer(self, deadline: float) -> None:
         """Wait until ApiVersions is answered on the port."""
         while True:
             assert self._process is not None
@@ -367,9 +364,6 @@ class ApacheKafka(BrokerProcess):
         )
         return subprocess.Popen(command, stdout=log, stderr=log)
 
-    def _await_ready(self, deadline: float) -> None:
-        self._await_answer(deadline)
-
 
 class CommandBroker(BrokerProcess):
     """A broker by its command line, with {host}, {port} and {data} filled in.
@@ -392,6 +386,3 @@ class CommandBroker(BrokerProcess):
             host=self.host, port=self.port, data=shlex.quote(str(self.data))
         )
         return subprocess.Popen(shlex.split(text), stdout=log, stderr=log)
-
-    def _await_ready(self, deadline: float) -> None:
-        self._await_answer(deadline)

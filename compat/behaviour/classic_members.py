@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.served import Prefer
 from kbroker.wire.codec import decode, encode
-from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import (
     JoinGroupRequest,
     JoinGroupRequestProtocol,
@@ -19,7 +17,7 @@ from kbroker.wire.records.consumer_protocol_assignment import (
 )
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
-from .groups import join_request
+from .groups import join, join_request
 from .topic_requests import assert_none
 
 if TYPE_CHECKING:
@@ -42,10 +40,7 @@ def classic_request(group: str, topic: str, member_id: str = "") -> JoinGroupReq
 
 
 def classic_join(raw: RawClient, request: JoinGroupRequest) -> JoinGroupResponse:
-    joined = raw.ask(request, Prefer(9), JoinGroupResponse)
-    if joined.error_code == ErrorCode.MEMBER_ID_REQUIRED:
-        request.member_id = joined.member_id
-        joined = raw.ask(request, Prefer(9), JoinGroupResponse)
+    joined = join(raw, request)
     assert_none(joined.error_code)
     return joined
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
+from kbroker.compat.differential.group_requests import subscription
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import read_until
 from kbroker.compat.patience import patience
 from kbroker.compat.placing import is_elsewhere
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
-from kbroker.wire.codec import encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import (
     DescribedGroup,
@@ -20,11 +20,7 @@ from kbroker.wire.messages.describe_groups import (
 )
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
-from kbroker.wire.messages.join_group import (
-    JoinGroupRequest,
-    JoinGroupRequestProtocol,
-    JoinGroupResponse,
-)
+from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import (
@@ -35,7 +31,6 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponseGroup,
 )
 from kbroker.wire.messages.sync_group import SyncGroupResponse
-from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
 from .topic_requests import assert_none, is_ready
 
@@ -69,11 +64,6 @@ def coordinate(raw: RawClient, group: str) -> Coordinator:
         )
 
 
-def subscription(*topics: str) -> bytes:
-    """Encode a consumer's subscription, as the metadata of its protocol."""
-    return b"\0\0" + encode(ConsumerProtocolSubscription(topics=list(topics)), 0)
-
-
 def join_request(
     group: str,
     member_id: str = "",
@@ -85,28 +75,23 @@ def join_request(
     rebalance_timeout_ms: int = 60_000,
     topics: tuple[str, ...] = ("t",),
 ) -> JoinGroupRequest:
-    return JoinGroupRequest(
-        group_id=group,
+    return request_for.join(
+        group,
+        dict.fromkeys(protocols, subscription(*topics)),
         session_timeout_ms=session_timeout_ms,
         rebalance_timeout_ms=rebalance_timeout_ms,
         member_id=member_id,
         group_instance_id=instance,
         protocol_type=protocol_type,
-        protocols=[
-            JoinGroupRequestProtocol(name=name, metadata=subscription(*topics))
-            for name in protocols
-        ],
     )
 
 
-def join(
-    raw: RawClient, request: JoinGroupRequest, version: int | Prefer = Prefer(9)
-) -> JoinGroupResponse:
+def join(raw: RawClient, request: JoinGroupRequest) -> JoinGroupResponse:
     """Join, with the second request that a dynamic member needs for its id."""
-    response = raw.ask(request, version, JoinGroupResponse)
+    response = raw.ask(request, Prefer(9), JoinGroupResponse)
     if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
         request.member_id = response.member_id
-        response = raw.ask(request, version, JoinGroupResponse)
+        response = raw.ask(request, Prefer(9), JoinGroupResponse)
     return response
 
 
@@ -159,7 +144,6 @@ def commit(
     partition: int = 0,
     generation: int = -1,
     member_id: str = "",
-    instance: str | None = None,
     leader_epoch: int = -1,
     version: int | Prefer = Prefer(9),
 ) -> int:
@@ -172,7 +156,6 @@ def commit(
         metadata=metadata,
         leader_epoch=leader_epoch,
         member_id=member_id,
-        group_instance_id=instance,
     )
     response = raw.ask(request, version, OffsetCommitResponse)
     return response.topics[0].partitions[0].error_code

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
-from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.compat.kit.batches import batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
@@ -13,15 +13,10 @@ from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirsResponse,
     AlterReplicaLogDirTopic,
 )
-from kbroker.wire.messages.describe_log_dirs import (
-    DescribableLogDirTopic,
-    DescribeLogDirsRequest,
-    DescribeLogDirsResponse,
-)
+from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsResponse
 from kbroker.wire.messages.metadata import MetadataResponse
-from kbroker.wire.messages.produce import ProduceResponse
 
-from .topic_requests import now_ms
+from .topic_requests import produce
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -72,10 +67,7 @@ def alter(raw: RawClient, path: str, topic: str, index: int) -> ErrorCode:
 
 def lies(raw: RawClient, topic: str, index: int) -> dict[str, bool]:
     """Return the directories that host a partition, and whether each has a future log."""
-    request = DescribeLogDirsRequest(
-        topics=[DescribableLogDirTopic(topic=topic, partitions=[index])]
-    )
-    response = raw.ask(request, 4, DescribeLogDirsResponse)
+    response = raw.ask(request_for.log_dirs(topic, index), 4, DescribeLogDirsResponse)
     return {
         result.log_dir: partition.is_future_key
         for result in response.results
@@ -96,8 +88,5 @@ def produce_one(
     raw: RawClient, topic: str, index: int, value: bytes = b"v"
 ) -> tuple[ErrorCode, int]:
     """Produce one record and return (error code, offset)."""
-    batch = build_batch([NewRecord(now_ms(), b"k", value)])
-    request = request_for.produce(topic, batch, partition=index)
-    response = raw.ask(request, 11, ProduceResponse)
-    answer = response.responses[0].partition_responses[0]
+    answer = produce(raw, topic, batch(value), partition=index, version=11)
     return ErrorCode(answer.error_code), answer.base_offset

@@ -7,15 +7,12 @@ import uuid
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from kbroker.compat.differential.config_requests import DELETE, GROUP, SET, alter, describe
 from kbroker.compat.kit.waiting import attempts, comes_to
 from kbroker.compat.served import Prefer
 from kbroker.storage.record.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.describe_configs import (
-    DescribeConfigsRequest,
-    DescribeConfigsResource,
-    DescribeConfigsResponse,
-)
+from kbroker.wire.messages.describe_configs import DescribeConfigsResponse
 from kbroker.wire.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsRequestGroup,
@@ -23,12 +20,7 @@ from kbroker.wire.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsResponse,
 )
 from kbroker.wire.messages.fetch import PartitionData as FetchedPartition
-from kbroker.wire.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse,
-)
+from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from kbroker.wire.messages.share_acknowledge import AcknowledgementBatch as AcknowledgedBatch
 from kbroker.wire.messages.share_acknowledge import (
     AcknowledgePartition,
@@ -61,8 +53,6 @@ VERSION = 1  # of ShareFetch and ShareAcknowledge: the first that is stable
 ACCEPT, RELEASE, REJECT = 1, 2, 3
 JOINING, LEAVING = 0, -1
 OPENING, CLOSING = 0, -1
-GROUP_RESOURCE = 32
-SET, DELETE = 0, 1
 
 Acknowledgements = dict[int, int]  # offset -> acknowledge type
 
@@ -223,14 +213,8 @@ def configure(raw: RawClient, group: str, config: dict[str, str | None]) -> None
 
     They are then in effect for any later metadata change, such as a new topic.
     """
-    changes = [
-        AlterableConfig(name=key, config_operation=DELETE if value is None else SET, value=value)
-        for key, value in config.items()
-    ]
-    resource = AlterConfigsResource(
-        resource_type=GROUP_RESOURCE, resource_name=group, configs=changes
-    )
-    request = IncrementalAlterConfigsRequest(resources=[resource])
+    changes = [(key, DELETE if value is None else SET, value) for key, value in config.items()]
+    request = alter(GROUP, group, *changes)
     (answer,) = raw.ask(request, Prefer(1), IncrementalAlterConfigsResponse).responses
     assert ErrorCode(answer.error_code) == ErrorCode.NONE, answer.error_message
     expected = {key: value for key, value in config.items() if value is not None}
@@ -238,10 +222,7 @@ def configure(raw: RawClient, group: str, config: dict[str, str | None]) -> None
 
 
 def _configured(raw: RawClient, group: str, keys: dict[str, str]) -> dict[str, str | None]:
-    resource = DescribeConfigsResource(
-        resource_type=GROUP_RESOURCE, resource_name=group, configuration_keys=list(keys)
-    )
-    request = DescribeConfigsRequest(resources=[resource])
+    request = describe(GROUP, group, list(keys))
     (found,) = raw.ask(request, Prefer(4), DescribeConfigsResponse).results
     return {one.name: one.value for one in found.configs if one.name in keys}
 

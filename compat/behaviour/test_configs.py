@@ -9,22 +9,18 @@ import pytest
 from kbroker.compat import apache
 from kbroker.compat.behaviour.release import require, versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, describe
+from kbroker.compat.differential import config_requests
+from kbroker.compat.differential.config_requests import APPEND, BROKER, DELETE, SET, SUBTRACT, TOPIC
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
-    DescribeConfigsResource,
     DescribeConfigsResourceResult,
     DescribeConfigsResponse,
     DescribeConfigsResult,
 )
-from kbroker.wire.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse,
-)
+from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from kbroker.wire.messages.produce import ProduceRequest
 
 if TYPE_CHECKING:
@@ -34,8 +30,6 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.item(26)]
 
-TOPIC, BROKER = 2, 4
-SET, DELETE, APPEND, SUBTRACT = 0, 1, 2, 3
 DYNAMIC_TOPIC, DYNAMIC_DEFAULT_BROKER, DEFAULT = 1, 3, 5
 
 RELEASE = apache.chosen()
@@ -52,13 +46,8 @@ def ask(
     version: int | Prefer = Prefer(4),
     documentation: bool = False,
 ) -> DescribeConfigsResult:
-    wanted = DescribeConfigsResource(
-        resource_type=kind, resource_name=resource, configuration_keys=keys
-    )
-    request = DescribeConfigsRequest(
-        resources=[wanted],
-        include_synonyms=True,
-        include_documentation=documentation,
+    request = config_requests.describe(
+        kind, resource, keys, synonyms=True, documentation=documentation
     )
     return raw.ask(request, version, DescribeConfigsResponse).results[0]
 
@@ -77,9 +66,7 @@ def alter(
     version: int | Prefer = Prefer(1),
 ) -> tuple[int, str | None]:
     """Send IncrementalAlterConfigs and return the error code and message."""
-    configs = [AlterableConfig(name=k, config_operation=o, value=v) for k, o, v in changes]
-    wanted = AlterConfigsResource(resource_type=kind, resource_name=resource, configs=configs)
-    request = IncrementalAlterConfigsRequest(resources=[wanted], validate_only=validate_only)
+    request = config_requests.alter(kind, resource, *changes, dry=validate_only)
     (answer,) = raw.ask(request, version, IncrementalAlterConfigsResponse).responses
     return answer.error_code, answer.error_message
 

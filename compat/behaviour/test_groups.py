@@ -21,11 +21,11 @@ from kbroker.compat.behaviour.groups import (
     join_request,
     leave,
     stable_member,
-    subscription,
     sync,
 )
 from kbroker.compat.behaviour.release import serves
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
+from kbroker.compat.differential.group_requests import subscription
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import TIMEOUT_S, attempts, comes_to, read_until, until
 from kbroker.compat.raw import RawClient

@@ -14,6 +14,7 @@ from kbroker.compat.behaviour.topic_requests import (
     make_topic,
     produce,
 )
+from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
@@ -22,8 +23,6 @@ from kbroker.wire.messages.offset_for_leader_epoch import (
     EpochEndOffset,
     OffsetForLeaderEpochRequest,
     OffsetForLeaderEpochResponse,
-    OffsetForLeaderPartition,
-    OffsetForLeaderTopic,
 )
 
 if TYPE_CHECKING:
@@ -38,10 +37,7 @@ def end_of(
     raw: RawClient, topic: str, epoch: int, *, current: int = -1, version: int | Prefer = Prefer(4)
 ) -> tuple[int, int, int]:
     """Send OffsetForLeaderEpoch and return (error code, epoch, end offset)."""
-    one = OffsetForLeaderPartition(partition=0, leader_epoch=epoch, current_leader_epoch=current)
-    request = OffsetForLeaderEpochRequest(
-        replica_id=-1, topics=[OffsetForLeaderTopic(topic=topic, partitions=[one])]
-    )
+    request = request_for.end_of_epoch(topic, epoch, current_epoch=current)
     response = raw.ask(request, version, OffsetForLeaderEpochResponse)
     answer: EpochEndOffset = response.topics[0].partitions[0]
     return answer.error_code, answer.leader_epoch, answer.end_offset

@@ -24,11 +24,7 @@ from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
-    CreateTopicsRequest,
-    CreateTopicsResponse,
-)
+from kbroker.wire.messages.create_topics import CreateTopicsResponse
 from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse, MetadataResponseBroker
 from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
@@ -53,10 +49,10 @@ def topic(
 ) -> str:
     """Create a topic with one replica, so that the other brokers do not host it."""
     assert len(brokers) > 1
-    one = CreatableTopic(name=unique("led"), num_partitions=1, replication_factor=1)
-    made = raw.ask(CreateTopicsRequest(topics=[one]), Prefer(7), CreateTopicsResponse)
+    name = unique("led")
+    made = raw.ask(request_for.create_topic(name), Prefer(7), CreateTopicsResponse)
     assert_none(made.topics[0].error_code)
-    return one.name
+    return name
 
 
 @pytest.fixture

@@ -7,18 +7,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.compat.kit import request_for
 from kbroker.compat.marks import Unsent
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.storage.record.builder import encode_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.produce import (
-    PartitionProduceData,
-    ProduceRequest,
-    ProduceResponse,
-    TopicProduceData,
-)
+from kbroker.wire.messages.produce import ProduceResponse
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
@@ -58,9 +54,8 @@ def produce(broker: Broker, topic: str, second: bytes, codec: Codec) -> str:
         base_sequence=-1,
         record_count=2,
     )
-    data = TopicProduceData(name=topic, partition_data=[PartitionProduceData(records=batch)])
     with RawClient(broker.host, broker.port) as client:
-        request = ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[data])
+        request = request_for.produce(topic, bytes(batch), timeout_ms=30_000)
         response = client.ask(request, Prefer(9), ProduceResponse)
     return ErrorCode(response.responses[0].partition_responses[0].error_code).name
 

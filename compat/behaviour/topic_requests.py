@@ -13,12 +13,7 @@ from kbroker.compat.served import BLIND_WAIT_S, NotServed, Prefer, require_confi
 from kbroker.storage.record.batch import HEADER, BatchHeader, Record, records
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, ProtocolError
-from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
-    CreatableTopicConfig,
-    CreateTopicsRequest,
-    CreateTopicsResponse,
-)
+from kbroker.wire.messages.create_topics import CreateTopicsResponse
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -64,15 +59,10 @@ def now_ms() -> int:
 
 def make_topic(raw: RawClient, name: str, partitions: int = 1, **config: str) -> bytes:
     """Create a topic, wait for its leaders and return its id. Config keys have _ for dots."""
-    configs = [
-        CreatableTopicConfig(name=key.replace("_", "."), value=value)
-        for key, value in config.items()
-    ]
-    topic = CreatableTopic(
-        name=name, num_partitions=partitions, replication_factor=1, configs=configs
-    )
-    response = raw.ask(CreateTopicsRequest(topics=[placed(topic)]), Prefer(7), CreateTopicsResponse)
-    made = response.topics[0]
+    configs = {key.replace("_", "."): value for key, value in config.items()}
+    request = request_for.create_topic(name, partitions, configs=configs)
+    placed(request.topics[0])
+    made = raw.ask(request, Prefer(7), CreateTopicsResponse).topics[0]
     require_configs(config, made.error_code)
     assert_none(made.error_code)
     await_leaders(raw, name, partitions, made.topic_id if any(made.topic_id) else None)
@@ -151,10 +141,9 @@ def fetch_request(
     min_bytes: int = 1,
     max_wait_ms: int = 500,
     leader_epoch: int = -1,
-    session: tuple[int, int] = (0, -1),
     isolation_level: int = READ_UNCOMMITTED,
 ) -> FetchRequest:
-    """Build a Fetch request for one partition. `session` is (id, epoch)."""
+    """Build a Fetch request for one partition."""
     return request_for.fetch(
         name_of(topic_id),
         offset,
@@ -163,11 +152,9 @@ def fetch_request(
         partition_max_bytes=partition_max_bytes,
         leader_epoch=leader_epoch,
         max_wait_ms=max_wait_ms,
-        session_epoch=session[1],
         min_bytes=min_bytes,
         max_bytes=max_bytes,
         isolation_level=isolation_level,
-        session_id=session[0],
     )
 
 

@@ -24,6 +24,7 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorResponse
 from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitResponse
 
+from . import groups
 from .topic_requests import (
     LATEST,
     READ_COMMITTED,
@@ -47,12 +48,7 @@ RETRIED_S = 30
 IMPLICIT_PRODUCE_VERSION = 12
 IMPLICIT_COMMIT_VERSION = 5
 # Errors that clients retry: the coordinator is loading, or still has markers to write.
-RETRIABLE = {
-    ErrorCode.COORDINATOR_NOT_AVAILABLE,
-    ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
-    ErrorCode.NOT_COORDINATOR,
-    ErrorCode.CONCURRENT_TRANSACTIONS,
-}
+RETRIABLE = groups.RETRIABLE | {ErrorCode.CONCURRENT_TRANSACTIONS}
 
 
 def retried(ask: Callable[[], R], code: Callable[[R], int]) -> R:

@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, OffsetAndMetadata, TopicPartition
 
 from kbroker.compat import login
 from kbroker.compat.clients.records import CODECS, Fetched, Position, Record, fetched_from
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncIterator
 
 _TIMEOUT_S = 60.0
 
@@ -43,8 +39,7 @@ class Aiokafka:
                 enable_idempotence=idempotent,
                 max_request_size=request_bytes_max,
             )
-            await producer.start()
-            try:
+            async with producer:
                 futures = [
                     await producer.send(
                         topic,
@@ -57,8 +52,6 @@ class Aiokafka:
                     for record in records
                 ]
                 return [(await asyncio.wait_for(one, _TIMEOUT_S)).offset for one in futures]
-            finally:
-                await producer.stop()
 
         return asyncio.run(run())
 
@@ -144,22 +137,16 @@ class Aiokafka:
         return asyncio.run(run())
 
 
-@asynccontextmanager
-async def _consumer(
+def _consumer(
     bootstrap: str, group: str | None = None, *topics: str, **options: Any
-) -> AsyncIterator[Any]:
-    consumer = AIOKafkaConsumer(
+) -> AIOKafkaConsumer:
+    return AIOKafkaConsumer(
         *topics,
         **login.for_aiokafka(bootstrap),
         group_id=group,
         enable_auto_commit=False,
         **options,
     )
-    await consumer.start()
-    try:
-        yield consumer
-    finally:
-        await consumer.stop()
 
 
 async def _take(consumer: Any, count: int) -> list[Any]:

@@ -168,15 +168,13 @@ class Member:
         self._errors.extend(self._process.stderr)
 
 
-def await_that(
-    condition: Callable[[], bool], members: list[Member], timeout_s: float = 120
-) -> None:
+def await_that(condition: Callable[[], bool], members: list[Member]) -> None:
     """Wait until it holds; raises AssertionError with every member's events if it never does."""
 
     def events() -> str:
         return "".join(f"\n{member.client}: {member.events}" for member in members)
 
-    for _ in attempts(events, timeout_s=timeout_s, interval_s=0.05):
+    for _ in attempts(events, interval_s=0.05):
         if condition():
             return
         for member in members:

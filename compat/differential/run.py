@@ -18,7 +18,7 @@ from .normal import normalised
 from .scenario_runner import Side, askable, run_all, runnable
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Sequence
 
     from kbroker.compat.brokers import Broker
     from kbroker.compat.marks import Mark
@@ -275,12 +275,6 @@ def _parting(
     fields: Sequence[tuple[str, Tree, Tree]],
 ) -> Parting:
     where = scenario, entry.step, entry.api, entry.version
-    found = [(d, choice_for(d)) for d in _differences(where, fields)]
+    differences = [Difference(*where, *one) for one in fields]
+    found = [(d, choice_for(d)) for d in differences]
     return Parting(*where, requests, answers, found, frozenset(entry.marks))
-
-
-def _differences(
-    where: tuple[str, str, str, int], fields: Sequence[tuple[str, Tree, Tree]]
-) -> Iterator[Difference]:
-    for path, left, right in fields:
-        yield Difference(*where, path, left, right)

@@ -34,9 +34,9 @@ SHORT_WAIT_MS = 200  # where no records are expected
 class Stage:
     """A topic whose partition 0 has batches of the given sizes, and a ready share coordinator."""
 
-    def __init__(self, peer: Peer, *sizes: int, partitions: int = 1) -> None:
+    def __init__(self, peer: Peer, *sizes: int) -> None:
         self.peer = peer
-        self.topic = topic = make_topic(peer, "t", partitions)
+        self.topic = topic = make_topic(peer, "t")
         self.applied = Applied(peer)
         fill(peer, topic, *(batch(peer, *[b"v"] * size) for size in sizes))
         find = FindCoordinatorRequest(key_type=2, coordinator_keys=[f"g:{uuid_text(topic.id)}:0"])

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from kbroker.wire.messages import alter_partition_reassignments as _reassignments
 from kbroker.wire.messages import create_topics as _create_topics
 from kbroker.wire.messages import delete_records as _delete_records
+from kbroker.wire.messages import describe_log_dirs as _log_dirs
 from kbroker.wire.messages import fetch as _fetch
 from kbroker.wire.messages import incremental_alter_configs as _alter_configs
 from kbroker.wire.messages import join_group as _join_group
@@ -19,6 +20,7 @@ from kbroker.wire.messages import metadata as _metadata
 from kbroker.wire.messages import offset_commit as _offset_commit
 from kbroker.wire.messages import offset_delete as _offset_delete
 from kbroker.wire.messages import offset_fetch as _offset_fetch
+from kbroker.wire.messages import offset_for_leader_epoch as _epochs
 from kbroker.wire.messages import produce as _produce
 from kbroker.wire.messages import sync_group as _sync_group
 
@@ -120,6 +122,21 @@ def list_offset(
     )
     one = _list_offsets.ListOffsetsTopic(name=topic, partitions=[wanted])
     return _list_offsets.ListOffsetsRequest(replica_id=replica_id, topics=[one], **fields)
+
+
+def end_of_epoch(
+    topic: str, epoch: int, *, partition: int = 0, current_epoch: int = -1, replica_id: int = -1
+) -> _epochs.OffsetForLeaderEpochRequest:
+    wanted = _epochs.OffsetForLeaderPartition(
+        partition=partition, leader_epoch=epoch, current_leader_epoch=current_epoch
+    )
+    one = _epochs.OffsetForLeaderTopic(topic=topic, partitions=[wanted])
+    return _epochs.OffsetForLeaderEpochRequest(replica_id=replica_id, topics=[one])
+
+
+def log_dirs(topic: str, *partitions: int) -> _log_dirs.DescribeLogDirsRequest:
+    one = _log_dirs.DescribableLogDirTopic(topic=topic, partitions=list(partitions))
+    return _log_dirs.DescribeLogDirsRequest(topics=[one])
 
 
 def delete_records(

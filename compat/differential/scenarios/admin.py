@@ -27,7 +27,7 @@ from kbroker.wire.messages.alter_partition_reassignments import (
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsRequest,
 )
-from kbroker.wire.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
+from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest
 from kbroker.wire.messages.describe_producers import DescribeProducersRequest, TopicRequest
 from kbroker.wire.messages.describe_quorum import (
     DescribeQuorumRequest,
@@ -118,8 +118,7 @@ def log_dirs(peer: Peer) -> None:
             ("missing topic", peer.name("missing"), [0]),
             ("no partitions", topic.name, []),
         ):
-            asked = DescribableLogDirTopic(topic=name, partitions=partitions)
-            peer.probe(f"v{version} {step}", DescribeLogDirsRequest(topics=[asked]), version)
+            peer.probe(f"v{version} {step}", request_for.log_dirs(name, *partitions), version)
         peer.probe(f"v{version} none", DescribeLogDirsRequest(topics=[]), version)
 
 

@@ -14,6 +14,7 @@ from kbroker.compat.differential.transactional_producer import (
     await_transactions,
     commit_request,
 )
+from kbroker.compat.kit import request_for
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
@@ -27,11 +28,6 @@ from kbroker.wire.messages.create_partitions import (
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest
-from kbroker.wire.messages.offset_delete import (
-    OffsetDeleteRequest,
-    OffsetDeleteRequestPartition,
-    OffsetDeleteRequestTopic,
-)
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequest
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 
@@ -241,11 +237,10 @@ def offsets(peer: Peer) -> None:
             asked.groups[0].member_id, asked.groups[0].member_epoch = member or None, epoch
             peer.probe(step, asked, version)
     producer.end("commits", peer.last(EndTxnRequest, below=6))
-    first = OffsetDeleteRequestTopic(name=topic.name, partitions=[OffsetDeleteRequestPartition()])
     for leaving in (one, two):
         leaving.leave()
         with peer.labelled("empty" if leaving is two else ""):
-            peer.probe("delete", OffsetDeleteRequest(group_id=group.id, topics=[first]), 0)
+            peer.probe("delete", request_for.delete_offsets(group.id, {topic.name: [0]}), 0)
             peer.probe("by an admin", commit(group.id, [(topic.name, topic.id, {1: 5})]), 8)
             peer.probe("what is left", fetch(8, group.id, None), 8)
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat.differential.config_requests import GROUP
 from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.kit.frames import sized
 from kbroker.compat.marks import Unsent
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codec import encode
@@ -82,10 +83,6 @@ def smallest(peer: Peer, key: int, version: int) -> Message:
     if key == ApiKey.FIND_COORDINATOR and version >= 4:
         request.key = ""  # type: ignore[attr-defined]
     return request
-
-
-def sized(frame: bytes) -> bytes:
-    return struct.pack(">i", len(frame)) + frame
 
 
 def _send(peer: Peer, api: str, version: int, step: str, data: bytes) -> None:

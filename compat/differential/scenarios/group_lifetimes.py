@@ -14,7 +14,7 @@ from kbroker.compat.differential.group_requests import (
     subscription,
 )
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.scenarios.group_offsets import fetch, forget
+from kbroker.compat.differential.scenarios.group_offsets import fetch
 from kbroker.compat.differential.scenarios.group_states import NEEDED, preparing
 from kbroker.compat.differential.scenarios.groups import describe
 from kbroker.compat.differential.topic_requests import delete, make_topic
@@ -23,6 +23,7 @@ from kbroker.compat.differential.transactional_producer import (
     await_transactions,
     commit_request,
 )
+from kbroker.compat.kit import request_for
 from kbroker.compat.marks import Newer
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
@@ -64,7 +65,8 @@ def offsets_deleted(peer: Peer) -> None:
         if not stays:
             one.leave()
         for step, partitions in (("a missing partition", [9]), ("deleted", [0])):
-            peer.probe(f"{label}: {step}", forget(one.group, {topic.name: partitions}), 0)
+            forgetting = request_for.delete_offsets(one.group, {topic.name: partitions})
+            peer.probe(f"{label}: {step}", forgetting, 0)
             describe(peer, f"{label}: {step}", one.group)
 
 

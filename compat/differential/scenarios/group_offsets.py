@@ -30,7 +30,7 @@ from kbroker.wire.messages.offset_fetch import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Sequence
 
     from kbroker.compat.differential.peer import Peer
 
@@ -61,10 +61,6 @@ def fetch_group(
             for t, p in asked
         ],
     )
-
-
-def forget(group: str, topics: Mapping[str, list[int]]) -> OffsetDeleteRequest:
-    return request_for.delete_offsets(group, topics)
 
 
 @scenario(OffsetCommitRequest, OffsetFetchRequest)
@@ -162,7 +158,8 @@ def removed(peer: Peer) -> None:
             ("with members", group, {topic.name: [0]}),
             ("missing group", peer.name("none"), {topic.name: [0]}),
         ):
-            peer.probe(f"{v}offsets: {step}", forget(name, wanted), peer.last(OffsetDeleteRequest))
+            forgetting = request_for.delete_offsets(name, wanted)
+            peer.probe(f"{v}offsets: {step}", forgetting, peer.last(OffsetDeleteRequest))
         peer.probe(v + "left alone", fetch(version, alone, None), version)
         peer.probe(v + "left with members", fetch(version, group, None), version)
         for step, names in (
@@ -225,7 +222,7 @@ def unnamed(peer: Peer) -> None:
         for fetch_at in peer.shared(OffsetFetchRequest):
             request = fetch(fetch_at, "", [(topic, [0])])
             peer.probe(f"after v{at}, fetched by v{fetch_at}", request, fetch_at)
-        forgetting = forget("", {topic.name: [0]})
+        forgetting = request_for.delete_offsets("", {topic.name: [0]})
         peer.probe(f"after v{at} offsets", forgetting, peer.last(OffsetDeleteRequest))
         describe(peer, f"after v{at}", "")
         peer.probe(f"after v{at} deleted", deletion, version)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.produce import ends, read_back
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic
+from kbroker.compat.kit import request_for
 from kbroker.compat.marks import Unsent
 from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
@@ -18,11 +19,7 @@ from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirsResponse,
     AlterReplicaLogDirTopic,
 )
-from kbroker.wire.messages.describe_log_dirs import (
-    DescribableLogDirTopic,
-    DescribeLogDirsRequest,
-    DescribeLogDirsResponse,
-)
+from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
@@ -32,7 +29,7 @@ LONG = 220  # a topic name too long for the directory name of a future log
 
 def _directories(peer: Peer, topic: str) -> dict[str, bool]:
     """Return, for each log directory, whether it has the topic's current log of partition 0."""
-    request = DescribeLogDirsRequest(topics=[DescribableLogDirTopic(topic=topic, partitions=[0])])
+    request = request_for.log_dirs(topic, 0)
     version = peer.last(DescribeLogDirsRequest)
     response = peer.quietly(request, version, DescribeLogDirsResponse)
     return {
@@ -99,9 +96,7 @@ def moves(peer: Peer) -> None:
         )
         fill(peer, topic, batch(peer, b"%d" % turn))
         peer.until(
-            DescribeLogDirsRequest(
-                topics=[DescribableLogDirTopic(topic=topic.name, partitions=[0])]
-            ),
+            request_for.log_dirs(topic.name, 0),
             peer.last(DescribeLogDirsRequest),
             DescribeLogDirsResponse,
             lambda response, target=target: (  # type: ignore[misc]

@@ -13,11 +13,7 @@ from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsRequest,
 )
-from kbroker.wire.messages.offset_for_leader_epoch import (
-    OffsetForLeaderEpochRequest,
-    OffsetForLeaderPartition,
-    OffsetForLeaderTopic,
-)
+from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
@@ -131,11 +127,8 @@ def ends_of_epochs(peer: Peer) -> None:
     def ask(
         step: str, name: str, partition: int, epoch: int, current: int = -1, replica: int = -1
     ) -> None:
-        one = OffsetForLeaderPartition(
-            partition=partition, leader_epoch=epoch, current_leader_epoch=current
-        )
-        request = OffsetForLeaderEpochRequest(
-            replica_id=replica, topics=[OffsetForLeaderTopic(topic=name, partitions=[one])]
+        request = request_for.end_of_epoch(
+            name, epoch, partition=partition, current_epoch=current, replica_id=replica
         )
         peer.probe(step, request, version)
 

@@ -43,11 +43,7 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.fetch import FetchRequest
-from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartition,
-    ListOffsetsRequest,
-    ListOffsetsTopic,
-)
+from kbroker.wire.messages.list_offsets import ListOffsetsRequest
 from kbroker.wire.messages.produce import (
     PartitionProduceData,
     ProduceRequest,
@@ -68,14 +64,9 @@ def with_field(data: bytes, at: int, form: str, value: int, *, crc: bool = True)
 
 def ends(peer: Peer, step: str, topic: Topic, partition: int = 0) -> None:
     """Record a partition's earliest and latest offset."""
-    parts = [
-        ListOffsetsPartition(partition_index=partition, timestamp=stamp)
-        for stamp in (EARLIEST, LATEST)
-    ]
-    for part in parts:
-        asked = ListOffsetsTopic(name=topic.name, partitions=[part])
-        request = ListOffsetsRequest(replica_id=-1, topics=[asked])
-        peer.probe(f"{step}: offset {part.timestamp}", request, peer.last(ListOffsetsRequest))
+    for stamp in (EARLIEST, LATEST):
+        request = request_for.list_offset(topic.name, stamp, partition=partition)
+        peer.probe(f"{step}: offset {stamp}", request, peer.last(ListOffsetsRequest))
 
 
 def read_back(peer: Peer, step: str, topic: Topic, partition: int = 0) -> None:
@@ -195,9 +186,7 @@ def last_timestamp_as_largest(peer: Peer) -> None:
         records = with_field(records, MAX_TIMESTAMP_AT, ">q", stamps[-1])
         peer.probe(label, produce_request(topic, records, version=version), version)
         read_back(peer, label, topic)
-        wanted = ListOffsetsPartition(partition_index=0, timestamp=peer.now_ms - 15 * 60_000)
-        topics = [ListOffsetsTopic(name=topic.name, partitions=[wanted])]
-        search = ListOffsetsRequest(replica_id=-1, topics=topics)
+        search = request_for.list_offset(topic.name, peer.now_ms - 15 * 60_000)
         peer.probe(f"{label}: search", search, peer.last(ListOffsetsRequest))
 
 

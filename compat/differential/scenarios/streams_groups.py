@@ -18,7 +18,7 @@ from kbroker.compat.differential.transactional_producer import (
     await_transactions,
     commit_request,
 )
-from kbroker.wire.messages import offset_delete
+from kbroker.compat.kit import request_for
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
 from kbroker.wire.messages.streams_group_heartbeat import (
@@ -200,12 +200,8 @@ def offsets(peer: Peer) -> None:
             asked.groups[0].member_id, asked.groups[0].member_epoch = member or None, epoch
             peer.probe(step, asked, 9)
     producer.end("commits", 5)
-    partitions = [offset_delete.OffsetDeleteRequestPartition()]
-    first = offset_delete.OffsetDeleteRequestTopic(name=topic.name, partitions=partitions)
     for leaving in (one, two):
         leaving.leave()
         with peer.labelled("empty" if leaving is two else ""):
-            peer.probe(
-                "delete", offset_delete.OffsetDeleteRequest(group_id=group.id, topics=[first]), 0
-            )
+            peer.probe("delete", request_for.delete_offsets(group.id, {topic.name: [0]}), 0)
             peer.probe("what is left", fetch(8, group.id, None), 8)

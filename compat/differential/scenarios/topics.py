@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.differential.config_requests import node_id
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, await_end, make_topic, usable
 from kbroker.compat.kit import request_for
@@ -19,11 +20,7 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsRequest,
 )
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
-from kbroker.wire.messages.metadata import (
-    MetadataRequest,
-    MetadataRequestTopic,
-    MetadataResponse,
-)
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
@@ -94,10 +91,8 @@ def new(name: str, partitions: int = 1, replication: int = 1, **more: object) ->
     return topic
 
 
-def create(
-    *topics: CreatableTopic, dry: bool = False, timeout_ms: int = 15_000
-) -> CreateTopicsRequest:
-    return CreateTopicsRequest(topics=list(topics), timeout_ms=timeout_ms, validate_only=dry)
+def create(*topics: CreatableTopic, dry: bool = False) -> CreateTopicsRequest:
+    return CreateTopicsRequest(topics=list(topics), timeout_ms=15_000, validate_only=dry)
 
 
 @scenario(CreateTopicsRequest)
@@ -145,7 +140,7 @@ def collisions(peer: Peer) -> None:
 
 @scenario(CreateTopicsRequest)
 def assignments(peer: Peer) -> None:
-    node = peer.quietly(MetadataRequest(topics=[]), 1, MetadataResponse).brokers[0].node_id
+    node = node_id(peer)
     name = peer.name("assigned")
     for version in peer.shared(CreateTopicsRequest):
         for label, placed in (
@@ -259,7 +254,7 @@ def made_again(peer: Peer) -> None:
 
 @scenario(CreatePartitionsRequest)
 def more_partitions(peer: Peer) -> None:
-    node = peer.quietly(MetadataRequest(topics=[]), 1, MetadataResponse).brokers[0].node_id
+    node = node_id(peer)
     topic = make_topic(peer, "more", 2)
     other = make_topic(peer, "other", 1).name
 

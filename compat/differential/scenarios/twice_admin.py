@@ -328,15 +328,9 @@ def reassignments(peer: Peer) -> None:
             ("around another", [(topic, 0, [node]), (other, 0, [node]), (topic, 1, [node])]),
             ("missing", [(missing, 0, [node]), (topic, 9, [node]), (missing, 0, [node])]),
         ):
-            request = AlterPartitionReassignmentsRequest(
-                topics=[
-                    ReassignableTopic(
-                        name=name,
-                        partitions=[ReassignablePartition(partition_index=i, replicas=replicas)],
-                    )
-                    for name, i, replicas in parts
-                ]
-            )
+            request = AlterPartitionReassignmentsRequest()
+            for name, index, replicas in parts:
+                request.topics += request_for.reassign(name, {index: replicas}).topics
             peer.probe(f"v{version} {step}", request, version)
         one = [ReassignablePartition(partition_index=i, replicas=[node]) for i in (0, 1, 0)]
         request = AlterPartitionReassignmentsRequest(
@@ -365,9 +359,7 @@ def log_dirs(peer: Peer) -> None:
                 topics=[DescribableLogDirTopic(topic=t.name, partitions=p) for t, p in parts]
             )
             peer.probe(f"v{version} {step}", request, version)
-    asked = DescribeLogDirsRequest(
-        topics=[DescribableLogDirTopic(topic=topic.name, partitions=[0])]
-    )
+    asked = request_for.log_dirs(topic.name, 0)
     version = peer.last(DescribeLogDirsRequest)
     results = peer.quietly(asked, version, DescribeLogDirsResponse).results
     home = next(result.log_dir for result in results if result.topics)

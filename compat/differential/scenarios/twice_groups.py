@@ -18,6 +18,7 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.group_offsets import fetch, fetch_group
 from kbroker.compat.differential.scenarios.groups import describe, join_at_last
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
+from kbroker.compat.kit import request_for
 from kbroker.compat.marks import Unsent
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
@@ -26,11 +27,7 @@ from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupRequestP
 from kbroker.wire.messages.leave_group import LeaveGroupRequest
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
-from kbroker.wire.messages.offset_delete import (
-    OffsetDeleteRequest,
-    OffsetDeleteRequestPartition,
-    OffsetDeleteRequestTopic,
-)
+from kbroker.wire.messages.offset_delete import OffsetDeleteRequest
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequest
 from kbroker.wire.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 
@@ -123,16 +120,9 @@ def forgotten(peer: Peer) -> None:
     ):
         offsets = [(topic.name, topic.id, {0: 5, 1: 6}), (other.name, other.id, {0: 7})]
         peer.quietly(commit(group, offsets), peer.last(OffsetCommitRequest), OffsetCommitResponse)
-        request = OffsetDeleteRequest(
-            group_id=group,
-            topics=[
-                OffsetDeleteRequestTopic(
-                    name=one.name,
-                    partitions=[OffsetDeleteRequestPartition(partition_index=i) for i in indexes],
-                )
-                for one, indexes in asked
-            ],
-        )
+        request = OffsetDeleteRequest(group_id=group)
+        for one, indexes in asked:
+            request.topics += request_for.delete_offsets(group, {one.name: indexes}).topics
         peer.probe(step, request, version)
         peer.probe(f"{step}: left", fetch(9, group, None), 9)
 

@@ -20,6 +20,7 @@ from kbroker.compat.differential.topic_requests import (
     new_producer,
     produce_request,
 )
+from kbroker.compat.kit import request_for
 from kbroker.compat.marks import Unsent
 from kbroker.storage.record.batch import CRC_AT
 from kbroker.wire.message import ZERO_UUID
@@ -30,16 +31,8 @@ from kbroker.wire.messages.delete_records import (
 )
 from kbroker.wire.messages.describe_producers import DescribeProducersRequest, TopicRequest
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse, ForgottenTopic
-from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartition,
-    ListOffsetsRequest,
-    ListOffsetsTopic,
-)
-from kbroker.wire.messages.offset_for_leader_epoch import (
-    OffsetForLeaderEpochRequest,
-    OffsetForLeaderPartition,
-    OffsetForLeaderTopic,
-)
+from kbroker.wire.messages.list_offsets import ListOffsetsRequest
+from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
 from kbroker.wire.messages.produce import ProduceRequest
 
 if TYPE_CHECKING:
@@ -197,16 +190,9 @@ def listed(peer: Peer) -> None:
             ("a bad time", [(topic, 0, -99), (topic, 0, LATEST)]),
             ("missing", [(missing, 0, LATEST), (topic, 9, LATEST)] * 2),
         ):
-            request = ListOffsetsRequest(
-                replica_id=-1,
-                topics=[
-                    ListOffsetsTopic(
-                        name=one.name,
-                        partitions=[ListOffsetsPartition(partition_index=index, timestamp=time)],
-                    )
-                    for one, index, time in asked
-                ],
-            )
+            request = ListOffsetsRequest(replica_id=-1)
+            for one, index, time in asked:
+                request.topics += request_for.list_offset(one.name, time, partition=index).topics
             peer.probe(f"v{version} {step}", request, version)
 
 
@@ -223,15 +209,9 @@ def epochs(peer: Peer) -> None:
             ("around another", [(topic, 0, 0), (other, 0, 0), (topic, 0, 0)]),
             ("missing", [(topic, 9, 0), (topic, 0, 0), (topic, 9, 0)]),
         ):
-            request = OffsetForLeaderEpochRequest(
-                topics=[
-                    OffsetForLeaderTopic(
-                        topic=one.name,
-                        partitions=[OffsetForLeaderPartition(partition=index, leader_epoch=epoch)],
-                    )
-                    for one, index, epoch in asked
-                ]
-            )
+            request = OffsetForLeaderEpochRequest()
+            for one, index, epoch in asked:
+                request.topics += request_for.end_of_epoch(one.name, epoch, partition=index).topics
             peer.probe(f"v{version} {step}", request, version)
 
 
@@ -251,16 +231,9 @@ def deleted_records(peer: Peer) -> None:
             ("around another", [(topic, 0, 7), (other, 0, 2), (topic, 0, 8)]),
             ("missing", [(topic, 9, 0), (topic, 0, 8), (topic, 9, 0)]),
         ):
-            request = DeleteRecordsRequest(
-                topics=[
-                    DeleteRecordsTopic(
-                        name=one.name,
-                        partitions=[DeleteRecordsPartition(partition_index=index, offset=offset)],
-                    )
-                    for one, index, offset in asked
-                ],
-                timeout_ms=10_000,
-            )
+            request = DeleteRecordsRequest(timeout_ms=10_000)
+            for one, index, at in asked:
+                request.topics += request_for.delete_records(one.name, at, partition=index).topics
             peer.probe(f"v{version} {step}", request, version)
             ends(peer, f"v{version} {step}", topic)
         whole = [DeleteRecordsPartition(partition_index=0, offset=i) for i in (9, 8)]

@@ -111,7 +111,7 @@ class Node(BrokerProcess):
         self._launch()
 
     def ready(self) -> None:
-        self._await_answer(time.monotonic() + START_TIMEOUT_S)
+        self._await_ready(time.monotonic() + START_TIMEOUT_S)
 
     def send(self, number: signal.Signals) -> None:
         assert self._process is not None
@@ -141,9 +141,6 @@ class Node(BrokerProcess):
         if self.on is not None:
             command = self.on.within(*command)
         return subprocess.Popen(command, cwd=REPOSITORY, stdout=log, stderr=log)
-
-    def _await_ready(self, deadline: float) -> None:
-        self._await_answer(deadline)
 
 
 def start_together(cluster: Sequence[Node]) -> None:

@@ -9,8 +9,8 @@ from kbroker.compat.differential.group_requests import commit, heartbeat, join, 
 from kbroker.compat.differential.placed_topics import place
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.group_offsets import fetch as fetch_offsets
-from kbroker.compat.differential.scenarios.group_offsets import forget
 from kbroker.compat.differential.transactional_producer import Producer, commit_request
+from kbroker.compat.kit import request_for
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
@@ -72,7 +72,7 @@ def groups(peer: Peer) -> None:
         request = fetch_offsets(version, group, [(topic, [0])])
         peer.probe(f"v{version} offsets", request, version)
     version = peer.last(OffsetDeleteRequest)
-    peer.probe("forget", forget(group, {topic.name: [0]}), version)
+    peer.probe("forget", request_for.delete_offsets(group, {topic.name: [0]}), version)
     for version in peer.shared(TxnOffsetCommitRequest):
         one = Producer(peer, peer.name("writes"), 1000, 0)
         committing = commit_request(one, group, topic, {0: 1})

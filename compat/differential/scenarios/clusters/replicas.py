@@ -13,18 +13,14 @@ from kbroker.compat.kit import request_for
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsRequest,
 )
-from kbroker.wire.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
+from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest
 from kbroker.wire.messages.describe_producers import DescribeProducersRequest, TopicRequest
 from kbroker.wire.messages.describe_topic_partitions import DescribeTopicPartitionsRequest
 from kbroker.wire.messages.describe_topic_partitions import TopicRequest as DescribedTopic
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
 from kbroker.wire.messages.list_offsets import ListOffsetsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
-from kbroker.wire.messages.offset_for_leader_epoch import (
-    OffsetForLeaderEpochRequest,
-    OffsetForLeaderPartition,
-    OffsetForLeaderTopic,
-)
+from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
 from kbroker.wire.messages.produce import ProduceRequest
 from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarker,
@@ -127,12 +123,8 @@ def ends_of_epochs(peer: Peer) -> None:
         for partition, name in PARTITIONS.items():
             for current in EPOCHS:
                 for epoch in (0, 1):
-                    one = OffsetForLeaderPartition(
-                        partition=partition, leader_epoch=epoch, current_leader_epoch=current
-                    )
-                    request = OffsetForLeaderEpochRequest(
-                        replica_id=-1,
-                        topics=[OffsetForLeaderTopic(topic=topic.name, partitions=[one])],
+                    request = request_for.end_of_epoch(
+                        topic.name, epoch, partition=partition, current_epoch=current
                     )
                     peer.probe(f"v{version} {name}, {epoch} in {current}", request, version)
 
@@ -175,7 +167,5 @@ def described(peer: Peer) -> None:
     )
     peer.probe("producers", producers, version)
     for version in peer.shared(DescribeLogDirsRequest):
-        dirs = DescribeLogDirsRequest(
-            topics=[DescribableLogDirTopic(topic=topic.name, partitions=every)]
-        )
+        dirs = request_for.log_dirs(topic.name, *every)
         peer.probe(f"log directories v{version}", dirs, version)

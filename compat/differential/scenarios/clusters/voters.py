@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.config_requests import SET, alter, describe
+from kbroker.compat.differential.config_requests import BROKER, SET, alter, describe
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest
 from kbroker.wire.messages.describe_configs import DescribeConfigsRequest
@@ -20,8 +20,6 @@ from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
-
-BROKER = 4  # a kind of resource
 
 
 @scenario(DescribeQuorumRequest)
