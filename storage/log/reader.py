@@ -30,10 +30,16 @@ class FetchSlice:
         self.segment_base_offset = segment_base_offset
         self.position = position
 
-    def is_at_end(self, segments: Segments) -> bool:
-        """Return True if the read has passed the last batch of the log."""
+    def is_at_end(self, segments: Segments, offset: int) -> bool:
+        """Return True if this read of `offset` began behind the last batch of the log.
+
+        Raises CorruptBatch or DiskError if that batch cannot be read.
+        """
         active = segments.active
-        return (self.segment_base_offset, self.position) == (active.base_offset, active.size)
+        if (self.segment_base_offset, self.position) != (active.base_offset, active.size):
+            return False
+        # A corrupt length also leads a search to the end, past batches that the reader lacks.
+        return not active.size or active.next_offset() <= offset
 
 
 def read_slice(

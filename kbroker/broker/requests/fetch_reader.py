@@ -266,7 +266,11 @@ class FetchReader:
                         log.segments, want.fetch_offset, found, end_offset
                     )
                 ]
-        elif self.replica_id >= 0 and not self.has_waited and found.is_at_end(log.segments):
+        elif (
+            self.replica_id >= 0
+            and not self.has_waited
+            and found.is_at_end(log.segments, want.fetch_offset)
+        ):
             # The log ends with a gap. As in Kafka, a follower within it has caught up.
             self._update_follower_state(partition, want, end_offset)
         return answer

@@ -233,3 +233,26 @@ def test_restarting_a_log_after_a_clean_stop_logs_no_warning(caplog):
     log = open_at(disk, clean=True, recovery_point=30)
     truncate_fully_and_start_at(log, 40, NOW_MS)
     assert (log.log_start_offset, log.log_end_offset, caplog.messages) == (40, 40, [])
+
+
+@pytest.mark.parametrize("is_active_empty", [False, True])
+def test_an_empty_read_is_at_the_end_only_behind_the_last_batch(is_active_empty: bool) -> None:
+    log = open_at(new_disk(), replace(SMALL, segment_bytes=(1 if is_active_empty else 2) * ONE))
+    for base_offset in (0, 5):
+        replicate(log, assigned((base_offset, 1, 0)))
+    truncate_to(log, 5, NOW_MS)
+    assert (log.log_end_offset, not log.segments.active.size) == (5, is_active_empty)
+    for offset in range(5):
+        found = log.read(offset, 1, min_one=False)  # the batch exceeds this limit
+        assert found.records is None
+        assert found.is_at_end(log.segments, offset) == (offset > 0)
+
+
+def test_a_read_that_a_corrupt_length_leads_past_an_indexed_batch_is_not_at_the_end() -> None:
+    disk = new_disk()
+    log = open_at(disk, replace(SMALL, segment_bytes=9 * ONE, index_interval_bytes=3 * ONE))
+    fill(log, 8)
+    disk.seen(log.segments.active.file.path)[9] ^= 1
+    found = log.read(1, 10_000)
+    assert found.records is None
+    assert not found.is_at_end(log.segments, 1)

@@ -161,3 +161,22 @@ def test_a_follower_in_a_gap_at_the_end_of_the_leaders_log_joins_the_isr(is_elec
         assert [list(records_of(cluster.node(each))) for each in (A, B)] == [expected] * 2
 
     run(story, **{"replica.lag.time.max.ms": "1000"})
+
+
+def test_a_follower_from_which_a_corrupt_length_hides_the_leaders_records_stays_out_of_the_isr():
+    """In the ISR, it would let acks=all succeed with records that only the damaged leader has."""
+
+    async def story(cluster):
+        await filled(cluster, {"min.insync.replicas": "1"})
+        await write(cluster, b"both", b"v")
+        await stop(cluster, B)
+        for _ in range(2):
+            await write(cluster, b"only A", b"v")
+        cluster.node(A).disk.seen(f"{FOLDER}/{COUNT:020}.log")[9] ^= 1  # in the first length
+        await configure(cluster, {"min.insync.replicas": "2"})
+        await start(cluster, B)
+        await trio.sleep(4)
+        assert replica(cluster, B).log_end_offset == COUNT + 1
+        assert state(cluster).isr == [A]
+
+    run(story)
