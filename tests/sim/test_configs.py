@@ -52,7 +52,8 @@ def test_a_replaced_config_counts_only_on_nodes_that_may_lag_and_a_later_one_on_
 
 
 @pytest.mark.parametrize(
-    ("decided", "is_possible"), [("never", False), ("before", False), ("after", True)]
+    ("decided", "is_possible"),
+    [("never", False), ("before", False), ("before its response", True), ("after", True)],
 )
 async def test_a_change_without_a_response_can_undo_only_one_that_was_decided_before_it(
     decided, is_possible
@@ -68,6 +69,8 @@ async def test_a_change_without_a_response_can_undo_only_one_that_was_decided_be
 
     async def respond():
         decide("set 2")
+        if decided == "before its response":
+            decide("set 1")
 
     with pytest.raises(TryAgain):
         await fact.change(1, "set 1", lose_response())

@@ -106,6 +106,15 @@ def test_a_short_replica_may_lead_only_if_it_ends_in_the_gap_at_its_leaders_end(
     assert history.end_offset == (1 if end_offset else 2)
 
 
+def test_a_gap_at_a_leaders_end_excuses_nothing_once_a_record_in_it_is_committed():
+    history, successor, leader = with_two_records()
+    history.end_gaps.add(range(2, 5))
+    leader.files.records.add(Record(2, 1, None, None, 0))
+    history.commit(leader, end_offset=3)
+    with pytest.raises(Violation, match="3 were committed"):
+        elect(history, successor, end_offset=2)
+
+
 def with_two_records():
     """Return a history in which only node 2 is eligible, and the replicas of nodes 1 and 2."""
     history = lose_record(1, [TWO, COMMIT], failed=1)

@@ -65,6 +65,21 @@ def test_a_last_leader_whose_replica_was_lost_does_not_lead_after_one_disk_is_re
     assert (partition.leader, partition.isr) == (3, [3])
 
 
+@pytest.mark.parametrize("elr", [0, 1])
+@pytest.mark.parametrize("lost", [LOST_DIRECTORY, DAMAGED_DIRECTORY], ids=["lost", "damaged"])
+def test_a_last_leader_whose_replica_was_lost_leads_again_if_its_disk_returns(elr, lost):
+    cluster, partition = stopped(elr)
+    own, other = partition.directory_of(1), b"kept directory 1"
+    cluster.register(1, incarnation=2, directories=[other])
+    cluster.heartbeat(1)
+    assign(cluster, lost, 0)
+    cluster.heartbeat(1, want_fence=True)
+    cluster.register(1, incarnation=2, directories=[own, other])
+    cluster.heartbeat(1)
+    assign(cluster, own, 0)
+    assert (partition.leader, partition.emptied, partition.lost_from) == (1, (), ())
+
+
 @pytest.mark.parametrize("is_clean", [False, True])
 @pytest.mark.parametrize("was_lost", [False, True])
 def test_the_successor_of_a_leader_that_lost_its_data_is_elected_uncleanly(is_clean, was_lost):

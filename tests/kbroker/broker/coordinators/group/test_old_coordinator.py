@@ -147,3 +147,15 @@ async def test_a_deleted_offset_is_gone_before_the_deletion_is_committed(
     assert offset() == -1
     rig.partition_of().commit()
     assert offset() == 7
+
+
+async def test_a_deleted_offset_stays_gone_when_only_an_earlier_commit_is_replicated(rig):
+    coordinator, partition = rig.coordinator, rig.partition_of()
+    partition.auto_commit = False
+    coordinator.commit_offsets(commit_request({0: 5, 1: 5}), 9).close()
+    before_deletion = partition.log_end_offset
+    coordinator.delete_offsets(request_for.delete_offsets(GROUP, {"t": [0]}))
+    partition.commits.release(before_deletion)
+    coordinator.commit_offsets(commit_request({1: 6}), 9).close()
+    response = coordinator.fetch_offsets(fetch_request(0, 1), 8, require_stable=False)
+    assert [each.committed_offset for each in response.topics[0].partitions] == [-1, 5]
