@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -18,7 +19,11 @@ if TYPE_CHECKING:
     Value = tuple[str, object]
 
 VERSION = "(version)"
-CRASHES = "it needs a request that crashes the broker"
+
+
+class FatalRequest(NotServed):
+    def __str__(self) -> str:
+        return "it needs a request that crashes the broker"
 
 
 @dataclass(frozen=True)
@@ -54,17 +59,13 @@ def avoiding(
 ) -> tuple[Message, int]:
     """Do as `fitted`, and use an older version in place of a fatal request. Raises NotServed."""
     key = request.API_KEY or 0
-    sent, version = (
-        (request, wanted) if isinstance(wanted, int) else fitted(request, wanted, served)
-    )
-    if not any(one.matches(sent, version) for one in fatal):
-        return sent, version
+    sent, used = (request, wanted) if isinstance(wanted, int) else fitted(request, wanted, served)
+    if not any(one.matches(sent, used) for one in fatal):
+        return sent, used
     if isinstance(wanted, Prefer):
-        try:
-            return avoiding(fatal, request, wanted, {**served, key: range(served[key][0], version)})
-        except NotServed as error:
-            raise NotServed(CRASHES) from error
-    raise NotServed(CRASHES)
+        with suppress(NotServed):
+            return avoiding(fatal, request, wanted, {**served, key: range(served[key][0], used)})
+    raise FatalRequest
 
 
 def _values(tree: Tree, name: str = "") -> Iterator[Value]:

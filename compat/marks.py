@@ -39,6 +39,12 @@ class Harmless(Mark):
     CREATED_AT_ONCE = "The protocol allows both: a new topic at once, or an error and a retry."
 
 
+class Timed(Mark):
+    """Marks a test that has waited in vain, or compared seconds. Its observer sets this."""
+
+    FAILURE = "a pause of the broker can cause it"
+
+
 class Newer(Mark):
     """A rule that Kafka added without a version of its own. See `command/predating.py`."""
 

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 CRASHES_MAX = 20
 FAILED_STOP_S = 2  # for what is left of a failed broker to end after SIGTERM
-TRACE_LINES = 8  # at its start, which tell one crash from another
+TRACE_LINES = 8
 NUMBERS = re.compile(r"0x\w+|(?<![a-z]:)\b\d+")  # except those of source lines
 
 
@@ -55,6 +55,12 @@ class Crash:
         if self.request and other.request:
             return (self.trace, self.request.api) == (other.trace, other.request.api)
         return bool(self.trace) and self.trace == other.trace
+
+
+def signature(trace: str) -> list[str]:
+    """Return the lines that tell one crash from another. Python has the innermost calls last."""
+    lines = NUMBERS.sub("", trace).splitlines()
+    return ([one for one in lines[::-1] if one.startswith('  File "')] or lines)[:TRACE_LINES]
 
 
 class StartedRun:
@@ -139,7 +145,7 @@ class StartedRun:
         check = worker.checks.get(found.id) or worker.checks[ids[0]]
         last = found.differences[-1] if found.differences else Difference(step="")
         print(f"The broker fails in {check.id}. Going on without it.", file=sys.stderr)
-        crash = Crash(check.id, NUMBERS.sub("", self._broker.trace()).splitlines()[:TRACE_LINES])
+        crash = Crash(check.id, signature(self._broker.trace()))
         if last.is_unanswered:
             crash.request = Fatal.of(last.api, last.version, last.request, plan.seed)
         known = next(filter(crash.is_like, self._crashes), crash)

@@ -14,8 +14,7 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError
-from kbroker.compat.fatal import CRASHES
-from kbroker.compat.reports.results import Obstacle, Outcome, selects
+from kbroker.compat.reports.results import selects
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
@@ -104,9 +103,6 @@ class RunPlan:
         draft.replace(self.folder / "reply")
 
     def emit(self, kind: str, checks: list[Check]) -> None:
-        for check in checks:
-            if check.reason == CRASHES:  # scenarios take whatever is not sent for not supported
-                check.outcome, check.obstacle = Outcome.NOT_JUDGED, Obstacle.CRASH
         line = b64encode(pickle.dumps((kind, checks))) + b"\n"
         file = os.open(self.folder / "events", os.O_WRONLY | os.O_APPEND)
         try:

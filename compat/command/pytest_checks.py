@@ -10,7 +10,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kbroker.compat.fatal import FatalRequest
 from kbroker.compat.kit.waiting import WaitTimeout
+from kbroker.compat.marks import Timed
+from kbroker.compat.plugin import Unsupported
 from kbroker.compat.raw import RawClient
 from kbroker.compat.reports.areas import area_of_test
 from kbroker.compat.reports.circumstances import leaves
@@ -22,6 +25,7 @@ from kbroker.compat.reports.results import (
     Difference,
     Exchange,
     Field,
+    Obstacle,
     Outcome,
 )
 from kbroker.compat.tree import error_name, tree_of
@@ -35,8 +39,6 @@ if TYPE_CHECKING:
 
 COMMAND = Path(__file__).resolve().parent
 SUITE = COMMAND.parent
-# A skip with such a reason means that the broker lacks something.
-UNSUPPORTED = re.compile(r"is not (served|advertised|finalized)|is refused")
 # Stock clients say so if the broker does not advertise an API that they need.
 UNSUPPORTED_BY_CLIENTS = re.compile(r"_UNSUPPORTED_FEATURE|IncompatibleBrokerVersion")
 # Helpers that prepare a test. A failure in one says nothing about the test's subject.
@@ -46,6 +48,11 @@ PREFERRED = re.compile(r"Prefer\((\d+)[^()]*\)")
 USUALLY_EMPTY = {"node_endpoints", "headers", "error_message", "throttle_time_ms"}
 EMPTY: tuple[object, ...] = (None, "", b"", [])
 TEXT_CHARACTERS_MAX = 2000
+WAITS_IN_VAIN = TimeoutError, WaitTimeout, pytest.fail.Exception  # the last is the time limit's
+
+
+class TooSlow(pytest.skip.Exception):  # type: ignore[name-defined, misc]
+    """A test has run out of time without being stuck."""
 
 
 def planned_check(nodeid: str, reason: str = "") -> Check:
@@ -64,6 +71,7 @@ class Observer:
         self._check: Check | None = None
         self._compared: Field | None = None
         self._mismatches: tuple[str, ...] = ()
+        self._is_of_seconds = False
         self._pairs: list[tuple[object, object]] = []  # the expected and actual values that differ
 
     @pytest.hookimpl(tryfirst=True)
@@ -75,6 +83,7 @@ class Observer:
     def pytest_assertrepr_compare(self, op: str, left: object, right: object) -> None:
         expected = _text(right) if op in ("==", "is") else f"{op} {_text(right)}"
         self._compared = Field("", expected, _text(left))
+        self._is_of_seconds = float in (type(left), type(right))
         self._mismatches = mismatches(right, left) if op == "==" else (OTHER_VALUES,)
         self._pairs = list(_unequal(right, left)) if op == "==" else []
 
@@ -92,7 +101,13 @@ class Observer:
                 check.outcome = Outcome.EQUAL
         elif call.excinfo.errisinstance(pytest.skip.Exception):
             check.reason = str(call.excinfo.value)
-            if UNSUPPORTED.search(check.reason):
+            if isinstance(call.excinfo.value.__cause__, FatalRequest):
+                check.obstacle = Obstacle.CRASH
+            elif call.excinfo.errisinstance(TooSlow):
+                check.obstacle = Obstacle.TOO_SLOW
+            elif call.excinfo.errisinstance(Unsupported) or re.search(
+                "is not finalized|is refused", check.reason
+            ):
                 check.outcome = Outcome.NOT_SUPPORTED
         elif UNSUPPORTED_BY_CLIENTS.search(text := call.excinfo.exconly()):
             check.outcome, check.reason = Outcome.NOT_SUPPORTED, text.splitlines()[0]
@@ -100,7 +115,7 @@ class Observer:
             difference = self._difference(call.excinfo, is_setup=call.when == "setup")
             if not difference.is_preparation:
                 shows, marks = (_declared(item, name) for name in ("shows", "marked"))
-                difference = replace(difference, shows=shows, marks=marks)
+                difference = replace(difference, shows=shows, marks=marks | difference.marks)
             check.differences.append(difference)
             if difference.is_preparation:
                 check.reason = f"a preparation failed: {difference.place}"
@@ -142,6 +157,7 @@ class Observer:
         text = failure.exconly()[:TEXT_CHARACTERS_MAX]
         if not (exchange or codes or compared) and (reported := _reported(failure.value, text)):
             codes = "NONE", reported
+        is_timed = failure.errisinstance(WAITS_IN_VAIN) or bool(compared and self._is_of_seconds)
         return Difference(
             step="",
             fields=(compared,) if compared else (),
@@ -151,6 +167,7 @@ class Observer:
             codes=codes,
             raised=failure.typename,
             function=next((e.name for e in own[::-1] if Path(e.path).name != "waiting.py"), ""),
+            marks=frozenset([Timed.FAILURE] * is_timed),
             is_preparation=is_preparation,
             before=History(_history()).before(exchange.get("request")),
             **exchange,

@@ -137,11 +137,8 @@ class Rounds:
                 # The sooner the round ends, the fewer checks are suspected.
                 watch.failure = broker.exit
             elif may_stall and len(worker.stalled) >= STALLED_JOBS:
-                watch.failure, watch.has_stalled = (
-                    "leaves the preparations of checks unanswered",
-                    True,
-                )
-                watch.well_at = min(worker.stalled.values())
+                watch.failure = "leaves the preparations of checks unanswered"
+                watch.has_stalled, watch.well_at = True, min(worker.stalled.values())
         # After a hang, only the scenario knows which request was the first without a response.
         deadline = time.monotonic() + TIMEOUTS_PER_HANG * plan.request_timeout_s
         while plan.is_stepwise and worker.is_in_a_scenario and time.monotonic() < deadline:

@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING
 from kbroker.compat.compare import ABSENT, CLOSED, FRAMES, NOTE, SILENT
 from kbroker.compat.differential.peer import Entry, NoAnswer, RepeatedStep
 from kbroker.compat.differential.run import KEYS, by_name, paired
+from kbroker.compat.fatal import FatalRequest
 from kbroker.compat.kit.producers import BUMPING_END_VERSION
 from kbroker.compat.reports.areas import area_of_api
 from kbroker.compat.reports.circumstances import error_codes
 from kbroker.compat.reports.history import READS, History
-from kbroker.compat.reports.results import Check, Difference, Exchange, Field, Outcome
+from kbroker.compat.reports.results import Check, Difference, Exchange, Field, Obstacle, Outcome
 from kbroker.compat.served import IS_REFUSED, NotServed
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import UnsupportedFieldError
@@ -37,6 +38,7 @@ INDEPENDENT = re.compile(r"(boundaries|twice|frames)\.")
 OF_THE_LOG = re.compile(r"\.(\w+_watermark|(last_stable_|end_|log_start_)?offset)$")
 TRANSACTIONS_V2_SINCE = {"Produce": 12, "TxnOffsetCommit": 5, "EndTxn": BUMPING_END_VERSION}
 SECURED = ("acls.", "logins.", "rights.", "topic_ids.")  # these need a login
+FATAL = str(FatalRequest())  # a transcript has this in place of the response
 
 
 def planned_checks(name: str, recorded: Observations) -> list[Check]:
@@ -90,11 +92,14 @@ def scenario_checks(
             replaced[check.id] = f"sent as v{step.sent_as}, since v{step.version} is not advertised"
         unsent = step.why_not_sent if step else ""
         exemption = exemption or unsent
-        if exemption:
+        if exemption == FATAL:
+            check.outcome, check.reason, check.obstacle = Outcome.NOT_JUDGED, FATAL, Obstacle.CRASH
+        elif exemption:
             check.outcome, check.reason = Outcome.NOT_SUPPORTED, exemption
         elif key not in compared:
             if not withheld(entry):
                 check.outcome, check.reason = stop.outcome, stop.reason
+                check.obstacle = check.obstacle or stop.obstacle
                 check.differences += [d for d in stop.differences if d not in check.differences]
         elif difference is None:
             continue
@@ -102,6 +107,7 @@ def scenario_checks(
             exemption = check.reason = f"needs a broker with node id {recorded.names.node_id}"
         elif scope in detours:
             check.reason = f"may depend on an earlier step that was not judged: {detours[scope]}"
+            check.obstacle = Obstacle.CRASH if detours[scope] == FATAL else check.obstacle
         else:
             check.differences.append(difference)
             continue
@@ -177,6 +183,8 @@ def _why_not_reached(
     if reason or not observed.end:
         return verdict("" if reason else older, reason or "the scenario took another course")
     kind, _, text = observed.end.partition(": ")
+    if kind == FatalRequest.__name__:
+        return Check("", "", reason=FATAL, obstacle=Obstacle.CRASH)
     if kind == NotServed.__name__:
         return verdict(text.rpartition(" (")[0], "")
     if kind == RepeatedStep.__name__:

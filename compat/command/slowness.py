@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import SILENT
+from kbroker.compat.marks import Timed
+from kbroker.compat.reports.circumstances import errors_met
 from kbroker.compat.reports.results import Obstacle, Outcome
 
 if TYPE_CHECKING:
@@ -19,11 +20,11 @@ if TYPE_CHECKING:
 SUITE = Path(__file__).resolve().parents[1]
 TESTS = (str(SUITE / "behaviour"), str(SUITE / "clients"))
 SESSION_S = 45  # Apache Kafka's default for consumer, share and streams groups
-# What a pause of the broker or of this machine can cause.
-OF_A_PAUSE = re.compile(
-    rf"(?i:time.?out)|TIMED_OUT|timed out|monotonic|NoAnswer|'{SILENT}'|then silence"
-    r"|UNKNOWN_MEMBER_ID|REBALANCE_IN_PROGRESS|ILLEGAL_GENERATION|COORDINATOR_LOAD_IN_PROGRESS"
-)
+# The errors that a pause of the broker or of this machine can cause.
+OF_A_PAUSE = {
+    *("REQUEST_TIMED_OUT", "COORDINATOR_LOAD_IN_PROGRESS"),
+    *("UNKNOWN_MEMBER_ID", "REBALANCE_IN_PROGRESS", "ILLEGAL_GENERATION"),
+}
 
 
 class Position:
@@ -53,7 +54,11 @@ def after_a_pause(check: Check, seconds: float) -> Check:
     """Return a check without the differences that a pause during it may have caused."""
 
     def is_explained(one: Difference) -> bool:
-        return bool(OF_A_PAUSE.search(f"{one.failure} {[f.actual for f in one.fields]}"))
+        errors = errors_met(one).union(one.codes)
+        # A stock client hides its requests, and a preparation may poll.
+        is_opaque = one.is_preparation or (one.failure and check.id.startswith("clients."))
+        is_late = Timed.FAILURE in one.marks or SILENT in (f.actual for f in one.fields)
+        return is_late or bool(errors & OF_A_PAUSE if errors else is_opaque)
 
     return _without(check, is_explained, f"the broker or this machine paused for {seconds:.0f} s")
 

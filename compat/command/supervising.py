@@ -41,9 +41,7 @@ class Worker:
         self.done_at: dict[str, float] = {}
         self._started_at: dict[str, float] = {}
         self.unanswered: dict[str, Check] = {}  # by scenario
-        self.stalled: dict[
-            str, float
-        ] = {}  # the start of each job whose preparation got no response
+        self.stalled: dict[str, float] = {}  # when each job with an unanswered preparation began
         self._timeout_s = plan.request_timeout_s
         self._request = ""
         self._events = Events(plan)

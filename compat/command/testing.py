@@ -19,7 +19,7 @@ from kbroker.wire.api_keys import ApiKey
 
 from .plan import DONE, PLANNED
 from .predating import may_have_old_coordinator
-from .pytest_checks import Observer, planned_check
+from .pytest_checks import Observer, TooSlow, planned_check
 from .slowness import Position
 
 if TYPE_CHECKING:
@@ -42,10 +42,6 @@ DELETING_TOPICS = (
 )
 # The fixtures of module scope, except `broker`. pytest has no public way to ask for a scope.
 SHARED_FIXTURES = frozenset(("cleaned", "old", "restartable", "restarted", "stamped", "written"))
-
-
-class TooSlow(pytest.skip.Exception):  # type: ignore[name-defined, misc]
-    """A test has run out of time without being stuck."""
 
 
 def with_tests(
@@ -82,7 +78,6 @@ class _Tests:
         self._plan = plan
         self._run = run
         self._doubts = doubts
-        self._obstacle: Obstacle | None = None  # of the running test
 
     def pytest_configure(self, config: pytest.Config) -> None:
         config.option.restart = self._restart  # for the tests with the marker `restarts`
@@ -120,17 +115,12 @@ class _Tests:
         self._run(*jobs)
         return True
 
-    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> None:
-        if call.excinfo and call.excinfo.errisinstance(TooSlow):
-            self._obstacle = Obstacle.TOO_SLOW
-
     def conclude(self, check: Check) -> None:
         assert RawClient.terms is not None
         if refusal := RawClient.terms.guard.refusal:
             check = Check(check.id, check.area, reason=f"needs --disposable: {refusal}")
         else:
             check = self._doubts.reconsidered(check)
-        check.obstacle, self._obstacle = self._obstacle, None
         self._plan.emit(DONE, [check])
 
     def _why_not(self, item: pytest.Item, check: Check) -> str:

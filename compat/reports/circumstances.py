@@ -100,10 +100,8 @@ def errors_met(difference: Difference) -> set[str]:
     """Return the errors that a test got last, or that a step got in place of Kafka's values."""
     if difference.failure:
         return error_codes(difference.actual).union(difference.codes[1:]) - {"NONE"}
-    values = (value for one in difference.fields for _, value in leaves(one.actual))
-    return {one for one in values if isinstance(one, str) and one in ErrorCode.__members__} - {
-        "NONE"
-    }
+    values = (v for one in difference.fields for _, v in leaves(one.actual) if isinstance(v, str))
+    return {one for one in values if one in ErrorCode.__members__} - {"NONE"}
 
 
 def structs(tree: Tree) -> Iterator[dict[str, Any]]:

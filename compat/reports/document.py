@@ -12,7 +12,7 @@ from kbroker.common.text import count_text, cut
 from kbroker.compat.compare import path_below
 
 from .areas import AREAS
-from .baseline import Baseline
+from .baseline import NOT_JUDGED, Baseline
 from .findings import findings_of
 from .matrix import matrix_of
 from .results import BROKER_FAILS, WHOLE_RUN, Outcome
@@ -35,6 +35,8 @@ ENTRIES_MAX = 12  # of a list in an example, besides those that differ
 VALUES_MAX = 400  # of a request or response
 CHARACTERS_MAX = 300  # of a value
 TEXT_CHARACTERS_MAX = 3000  # of a failure or reason
+NOTES_MAX = 5
+UNKNOWN = "The baseline accepts this in checks that it lists as not_judged: {} ({})."
 
 
 def document_of(run: Run, baseline: Baseline | None) -> dict[str, Any]:
@@ -46,6 +48,7 @@ def document_of(run: Run, baseline: Baseline | None) -> dict[str, Any]:
     is_new = any(not finding.is_accepted for finding in findings)
     areas = {area: [check for check in run.checks if check.area == area] for area in AREAS}
     gone = baseline.gone(run.checks) if baseline else []
+    unknown = [one.cause for one in findings if NOT_JUDGED in one.reasons][:NOTES_MAX]
     return {
         "format": FORMAT,
         "target": run.target,
@@ -55,7 +58,7 @@ def document_of(run: Run, baseline: Baseline | None) -> dict[str, Any]:
         "status": 2 if ended else int(is_new),
         "ended": ended and cut(ended, TEXT_CHARACTERS_MAX),
         "left_behind": run.left_behind,
-        "notes": run.notes,
+        "notes": [*run.notes, *(UNKNOWN.format(one.title, one.severity.label) for one in unknown)],
         "totals": totals,
         "areas": [{"area": area, **_counts(checks)} for area, checks in areas.items() if checks],
         "findings": described(findings, run.command, run.served),

@@ -31,7 +31,8 @@ class DifferenceGroup:
     """
 
     def __init__(self, symptoms: Sequence[Symptom], *, is_accepted: bool) -> None:
-        self.symptoms = sorted(symptoms, key=_weight)
+        seen = Counter((one.cause.severity, one.cause.term) for one in symptoms if one.field)
+        self.symptoms = sorted(symptoms, key=lambda one: _weight(one, seen))
         self.is_accepted = is_accepted
         first = self.symptoms[0]
         self.check, self.example = first.check, first.difference
@@ -103,13 +104,14 @@ def _by_cause(check_id: str, difference: Difference) -> Iterator[tuple[Cause, Di
         yield cause, replace(difference, fields=(*own, *others)), len(own)
 
 
-def _weight(one: Symptom) -> tuple[int, ...]:
-    """Prefer a grave symptom, then a step to a test, since it has Kafka's response."""
+def _weight(one: Symptom, seen: Counter[tuple[Severity, str]]) -> tuple[int, ...]:
+    """Prefer a grave symptom, then a step to a test, then the field that differs most often."""
     difference = one.difference
     return (
         *(one.cause.severity, one.is_secondary, bool(difference.failure), bool(one.odd)),
         not one.cause.term.startswith(difference.api),  # it shows in another API's response
-        *(bool(difference.after), -difference.version, len(difference.before)),
+        *(bool(difference.after), -seen[one.cause.severity, one.cause.term]),
+        *(-difference.version, len(difference.before)),
     )
 
 

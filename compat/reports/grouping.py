@@ -14,11 +14,11 @@ from enum import IntEnum
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from kbroker.compat.compare import ABSENT, SILENT
+from kbroker.compat.compare import ABSENT, GARBLED, SILENT
 from kbroker.compat.marks import Unsent
 
 from .circumstances import error_codes, errors_met, leaves
-from .impact import WORDING, Cause, Severity, leaf
+from .impact import WORDING, Cause, Severity, leaf, outcome_of
 from .results import BROKER_FAILS, NULL_OR_EMPTY
 from .tables import table
 
@@ -147,7 +147,9 @@ def grouped(every: Sequence[Symptom]) -> list[list[Symptom]]:
     first = [one for one in steps if one not in followers]
     _join_odd_requests([one for one in symptoms if one not in followers])
     _join_early_refusals(first)
-    _join_overlapping([one for one in first if not one.heading])
+    # An unreadable response has no field in common with the same step in another version.
+    readable = (one for one in first if outcome_of(one.difference.actual) != GARBLED)
+    _join_overlapping([one for one in readable if not one.heading])
     for follower, root in followers.items():
         follower.follow(root)
     tests = [one for one in symptoms if one.difference.failure and not one.is_secondary]
@@ -207,10 +209,8 @@ def _join_dry_runs(symptoms: Sequence[Symptom]) -> None:
         first = [one for one in group if not one.difference.after] or group
         if all(map(dry_run, first)):
             api = dry_run(first[0])
-            title, term = (
-                f"{api}: a request with validate_only takes effect",
-                f"{api}.validate_only",
-            )
+            title = f"{api}: a request with validate_only takes effect"
+            term = f"{api}.validate_only"
             cause = Cause(Severity.CLIENTS, title, "A dry run changes the cluster.", term)
             for one in group:
                 one.cause, one.key, one.heading = replace(cause, codes=one.codes), term, title

@@ -214,3 +214,16 @@ def test_serving_forbidden_requests_is_one_cause_that_risks_data():
     codes = "TOPIC_AUTHORIZATION_FAILED", "NONE"
     found = findings(*(error(*codes, name="rights.a", api=api) for api in ("Fetch", "Metadata")))
     assert [(one["severity"], one["count"]) for one in found] == [("risks data", 2)]
+
+
+def test_of_two_equally_grave_fields_the_one_that_differs_more_often_names_the_cause():
+    kafka = {"last_stable_offset": 1, "records": [{}]}
+    both = differing(kafka, {"last_stable_offset": 0, "records": []}, api="Fetch")
+    (found,) = findings(both, differing(kafka, kafka | {"records": []}, api="Fetch", step="two"))
+    assert found["title"] == "Fetch: records lacks entries"
+
+
+def test_an_unreadable_response_is_not_explained_by_a_field_of_another_version():
+    lost = differing({"records": [{}]}, {"records": []}, api="Fetch", step="v4 one")
+    garbled = differing({}, "garbled: 1 bytes follow FetchResponse", api="Fetch", step="v12 one")
+    assert counts(lost, garbled) == [1, 1]

@@ -14,7 +14,8 @@ from kbroker.compat.command.fairness import differing_fields, renumbered
 from kbroker.compat.command.pytest_checks import mismatches
 from kbroker.compat.command.testing import SHARED_FIXTURES, SUITE
 from kbroker.compat.compare import NOTE
-from kbroker.compat.differential.peer import Entry
+from kbroker.compat.differential.peer import NOT_SENT, Entry
+from kbroker.compat.fatal import FatalRequest
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.compat.reports.areas import area_of_api, area_of_test
 from kbroker.compat.reports.results import (
@@ -22,6 +23,7 @@ from kbroker.compat.reports.results import (
     ORDER,
     OTHER_VALUES,
     Field,
+    Obstacle,
     Outcome,
     selects,
 )
@@ -124,6 +126,14 @@ def test_a_preparation_that_needs_another_version_is_no_difference(end, version,
     served = KAFKA | {CREATE_TOPICS: range(2, 5)}
     (check,) = judged([READ], [], served=served, end=end, latest=latest)
     assert (check.outcome, check.reason, check.differences) == (NOT_SUPPORTED, reason, [])
+
+
+def test_checks_that_a_fatal_request_keeps_from_a_verdict_are_held_by_the_crash():
+    unsent = Entry("write", "Produce", 13, {}, f"{NOT_SENT}: {FatalRequest()}")
+    after_a_step = judged([WRITE, READ], [unsent, answered(READ, high_watermark=0)])
+    after_a_preparation = judged([READ], [], end=f"FatalRequest: {FatalRequest()} (answer)")
+    found = [(one.outcome, one.obstacle) for one in (*after_a_step, *after_a_preparation)]
+    assert found == [(NOT_JUDGED, Obstacle.CRASH)] * 3
 
 
 def test_a_difference_after_a_write_that_could_not_be_sent_is_not_judged():
@@ -382,6 +392,7 @@ def test_a_failed_comparison_is_reduced_to_its_kinds_of_mismatch(expected, actua
 
 TESTS = """
 import pytest
+from kbroker.compat.plugin import Unsupported
 from kbroker.compat.raw import RawClient
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 def make_topic(): raise OSError("no")
@@ -391,7 +402,7 @@ def test_fails():
     came = 4
     assert came == 3
 def test_unprepared(): make_topic()
-def test_unserved(): pytest.skip("Fetch v4 is not served")
+def test_unserved(): raise Unsupported("Fetch v4 is not served")
 def test_skipped(): pytest.skip("needs a broker of its own")
 def test_client(): raise OSError("KafkaError{code=_UNSUPPORTED_FEATURE}")
 @pytest.fixture

@@ -9,11 +9,13 @@ from confluent_kafka import KafkaError, KafkaException
 from kbroker.compat.command import pytest_checks
 from kbroker.compat.command.pytest_checks import SUITE
 from kbroker.compat.differential.scenarios import all_scenarios
-from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Unsent
+from kbroker.compat.fatal import FatalRequest
+from kbroker.compat.kit.waiting import WaitTimeout, comes_to
+from kbroker.compat.marks import Timed, Unsent
+from kbroker.compat.plugin import Unsupported
 from kbroker.compat.raw import RawClient
 from kbroker.compat.reports.impact import leaf
-from kbroker.compat.reports.results import Field
+from kbroker.compat.reports.results import Field, Obstacle
 from kbroker.compat.reports.stock_clients import APIS
 from kbroker.compat.reports.tables import table
 from kbroker.wire.errors import ErrorCode
@@ -65,10 +67,8 @@ def observed(observer, call=int, teardown=int):
 @pytest.mark.parametrize(
     ("error", "outcome"),
     [
-        (pytest.skip.Exception("Fetch v4 is not advertised"), "not supported"),
-        (pytest.skip.Exception("share.version is not finalized"), "not supported"),
-        (pytest.skip.Exception("the config is refused"), "not supported"),
-        (pytest.skip.Exception("too slow to judge"), "not judged"),
+        (Unsupported("it lacks Fetch v4"), "not supported"),
+        (pytest.skip.Exception("Fetch v4 is not served"), "not judged"),
         (OSError("IncompatibleBrokerVersion"), "not supported"),
         (OSError("Fetch v4 is not advertised"), "different"),
         (pytest.fail.Exception("no progress"), "different"),
@@ -78,6 +78,32 @@ def observed(observer, call=int, teardown=int):
 def test_only_a_missing_api_or_feature_is_not_supported(observer, error, outcome):
     check = observed(observer, lambda: throw(error))
     assert (check.outcome, str(error) in check.reason) == (outcome, outcome != "different")
+
+
+def test_a_test_that_needs_a_fatal_request_is_not_judged(observer):
+    (skip := Unsupported("any words")).__cause__ = FatalRequest()
+    check = observed(observer, lambda: throw(skip))
+    assert (check.outcome, check.obstacle) == ("not judged", Obstacle.CRASH)
+
+
+@pytest.mark.parametrize(
+    ("error", "value", "is_timed"),
+    [
+        *((error, 1, True) for error in (TimeoutError(), WaitTimeout(1, "a leader"))),
+        (pytest.fail.Exception("no progress"), 1, True),
+        (AssertionError(), 1.5, True),
+        (AssertionError("the timeout is wrong"), 1, False),
+    ],
+)
+def test_a_failure_is_timed_if_it_waited_in_vain_or_compared_seconds(
+    observer, error, value, is_timed
+):
+    def test():
+        observer.pytest_assertrepr_compare("<", value, 0)
+        throw(error)
+
+    (difference,) = observed(observer, test).differences
+    assert (Timed.FAILURE in difference.marks) == is_timed
 
 
 def test_a_failed_teardown_does_not_change_the_outcome(observer):

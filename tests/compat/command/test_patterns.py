@@ -4,13 +4,14 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.compat.reports import conclude
 from kbroker.compat.reports.areas import AREAS
 from kbroker.compat.reports.baseline import Accepted, Baseline, read_baseline
 from kbroker.compat.reports.findings import findings_of
 from kbroker.compat.reports.renewing import renewed
-from kbroker.compat.reports.results import BROKER_FAILS, Check, Outcome
+from kbroker.compat.reports.results import BROKER_FAILS, Check, Obstacle, Outcome
 
-from .runs import KNOWN, error, failed, findings
+from .runs import KNOWN, error, failed, findings, run_of
 
 ALL_AREAS = [Check(area, area) for area in AREAS]
 RENAMED = "a/test_every_advertised_version_of_common_apis_returns_x"
@@ -76,3 +77,12 @@ def test_a_crash_is_accepted_by_its_api_in_any_check_and_by_an_older_entry_in_it
     assert [is_accepted(renewed(None, checks[:1]), one) for one in checks] == [True, True, False]
     assert [is_accepted(older, one) for one in checks] == [True, False, False]
     assert older.gone(checks) == []
+
+
+def test_the_summary_names_a_cause_that_is_accepted_only_since_its_check_was_not_judged(capsys):
+    stored = error("PRODUCER_FENCED", "NONE", name="c.d")
+    baseline = renewed(None, [KNOWN, stored.unjudged(Obstacle.TOO_SLOW)])
+    assert conclude(run_of(KNOWN), baseline=baseline) == 0
+    assert "not_judged" not in capsys.readouterr().out
+    assert conclude(run_of(KNOWN, stored), baseline=baseline) == 0
+    assert "Produce: NONE instead of PRODUCER_FENCED (risks data)" in capsys.readouterr().out

@@ -10,11 +10,14 @@ from kbroker.compat.command.slowness import after_a_pause, outlasting_sessions
 from kbroker.compat.command.supervising import Worker
 from kbroker.compat.command.testing import time_limits
 from kbroker.compat.command.watching import Watch
+from kbroker.compat.marks import Timed
 from kbroker.compat.reports.results import Check, Difference, Field, Outcome
 
 WRONG = Difference(step="wrong", fields=(Field("base_offset", 0, 1),))
 SILENT = Difference(step="silent", actual="silent", fields=(Field("", {}, "silent"),))
 EXPIRED = Difference(step="late", fields=(Field("error_code", "NONE", "UNKNOWN_MEMBER_ID"),))
+LATE = "REQUEST_TIMED_OUT", "ILLEGAL_GENERATION", "COORDINATOR_LOAD_IN_PROGRESS"
+TEST = "behaviour.timeouts/test_a"
 
 
 def differing(*differences, name="a.b/StreamsGroupHeartbeat/v0"):
@@ -52,21 +55,29 @@ def test_a_slow_test_may_go_on_and_is_not_judged_in_the_end(monkeypatch):
 
 def test_a_pause_excuses_only_what_it_can_cause():
     assert after_a_pause(differing(WRONG, SILENT, EXPIRED), 3).differences == [WRONG]
-    check = after_a_pause(differing(Difference(step="", failure="TimeoutError")), 3)
+    check = after_a_pause(differing(Difference(step="", marks={Timed.FAILURE})), 3)
     assert check.outcome is Outcome.NOT_JUDGED
     assert check.reason == "too slow to judge: the broker or this machine paused for 3 s"
 
 
 @pytest.mark.parametrize(
-    "failure",
+    ("name", "how", "is_excused"),
     [
-        *("REQUEST_TIMED_OUT", "timed out", "NoAnswer", "REBALANCE_IN_PROGRESS"),
-        *("ILLEGAL_GENERATION", "COORDINATOR_LOAD_IN_PROGRESS", "assert time.monotonic() < end"),
+        *((TEST, {"codes": ("NONE", code)}, True) for code in LATE),
+        *((TEST, {"actual": {"error_code": code}}, True) for code in LATE),
+        (TEST, {"codes": ("REBALANCE_IN_PROGRESS", "NONE")}, True),
+        (TEST, {"codes": ("NONE", "INVALID_RECORD")}, False),
+        (TEST, {"mismatches": ("other values",)}, False),
+        ("a.b/Fetch/v4", {"is_preparation": True, "actual": "silent"}, True),
+        (TEST, {"is_preparation": True, "actual": {"error_code": "INVALID_CONFIG"}}, False),
+        ("clients.groups/test_a", {}, True),
+        ("clients.groups/test_a", {"codes": ("NONE", "INVALID_RECORD")}, False),
     ],
 )
-def test_a_pause_excuses_timeouts_and_their_effects_on_groups(failure):
-    check = after_a_pause(differing(WRONG, Difference(step="late", failure=failure)), 3)
-    assert (check.outcome, check.not_compared) == (Outcome.DIFFERENT, ["late"])
+def test_a_pause_excuses_timeouts_and_their_effects_on_groups(name, how, is_excused):
+    failed = Difference(step="late", failure="test_timeouts: assert time.monotonic()", **how)
+    check = after_a_pause(differing(WRONG, failed, name=name), 3)
+    assert (check.outcome, check.not_compared) == (Outcome.DIFFERENT, ["late"] * is_excused)
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ import pytest
 
 from kbroker.compat.brokers import Address
 from kbroker.compat.command import starting
+from kbroker.compat.command.crashes import signature
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
 
@@ -180,3 +181,12 @@ def test_a_broker_that_keeps_nothing_is_one_cause(tmp_path):
     ended = compat(tmp_path, "", *words)
     assert ended.different == [f"{KEEPS_DATA}[SIGTERM]", f"{KEEPS_DATA}[SIGKILL]"]
     assert (len(ended.report["findings"]), ended.report["totals"]["equal"]) == (1, 0)
+
+
+def test_two_python_tracebacks_are_told_apart_by_their_innermost_calls():
+    def trace(function, topic):
+        calls = [f'  File "a.py", line 1, in {name}\n    go()' for name in [*"abcdefgh", function]]
+        return "\n".join(["Traceback (most recent call last):", *calls, f"KeyError: {topic}"])
+
+    first = signature(trace("fetch", "one"))
+    assert signature(trace("fetch", "other")) == first != signature(trace("commit", "one"))
