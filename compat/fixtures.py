@@ -22,9 +22,9 @@ from kbroker.compat.brokers import Broker, BrokerError, BrokerProcess
 from kbroker.compat.checking import CHECKS
 from kbroker.compat.leftovers import made_by
 from kbroker.compat.placing import is_coordinated_by
-from kbroker.compat.plugin import KINDS, SESSION, Unsupported, missing_java
+from kbroker.compat.plugin import KINDS, SESSION, missing_java
 from kbroker.compat.raw import RawClient
-from kbroker.compat.served import require_topic_ids
+from kbroker.compat.served import NotServed, require_topic_ids
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
@@ -70,7 +70,7 @@ def asked_versions(request: pytest.FixtureRequest) -> Iterator[set[tuple[int, in
         asked.add((key, version))
         if is_theirs and version not in served.get(key, ()):
             name = API_TABLE[key].name if key in API_TABLE else key
-            raise Unsupported(f"{name} v{version} is not served")
+            raise pytest.skip.Exception(f"{name} v{version} is not served") from NotServed
         require_topic_ids(served, key, version)
 
     RawClient.noting = note
@@ -150,7 +150,7 @@ def broker(request: pytest.FixtureRequest) -> Iterator[Broker]:
 def _skip_unless_served(config: pytest.Config, keys: Collection[int]) -> None:
     missing = sorted(API_TABLE[key].name for key in keys if key not in config.stash[SERVED])
     if missing:
-        raise Unsupported(f"{missing[0]} is not served")
+        raise pytest.skip.Exception(f"{missing[0]} is not served") from NotServed
 
 
 def _served(broker: Broker) -> dict[int, range]:

@@ -39,10 +39,6 @@ ASSERTING = (
 )
 
 
-class Unsupported(pytest.skip.Exception):  # type: ignore[name-defined, misc]
-    """Skips a test because the broker lacks something that it needs."""
-
-
 def pytest_addoption(parser: pytest.Parser) -> None:
     # This is the first hook, so no conftest.py of the suite has imported them yet.
     pytest.register_assert_rewrite(*(f"{__package__}.{name}" for name in ASSERTING))
@@ -163,7 +159,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         yield
     except NotServed as error:
         if item.config.getoption("bootstrap"):
-            raise Unsupported(str(error)) from error
+            raise pytest.skip.Exception(str(error)) from error
         raise
 
 

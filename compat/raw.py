@@ -25,7 +25,6 @@ from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsRe
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
     from pathlib import Path
-    from types import TracebackType
 
     from kbroker.compat.fatal import Fatal
     from kbroker.compat.guard import Guard
@@ -132,12 +131,7 @@ class RawClient:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self.close()
 
     def close(self) -> None:

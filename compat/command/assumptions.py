@@ -127,9 +127,8 @@ class Doubts:
 
     def against(self, name: str) -> str:
         """Return why a test, scenario or step cannot be judged whatever it gives, or ""."""
-        return next(
-            (d.reason for d in self._doubts if d.prevents and re.search(d.pattern, name)), ""
-        )
+        reasons = (d.reason for d in self._doubts if d.prevents and re.search(d.pattern, name))
+        return next(reasons, "")
 
     def reconsidered(self, check: Check) -> Check:
         """Return the check without the differences that the broker's age or settings explain."""
@@ -142,9 +141,7 @@ class Doubts:
             errors = errors_met(one)
             if self.has_acls and errors & DENIALS:
                 found = found or f"the login lacks rights: {min(errors & DENIALS)}"
-            if one.fields and all(
-                f.path == "throttle_time_ms" and not f.expected for f in one.fields
-            ):
+            if {(f.path, bool(f.expected)) for f in one.fields} == {("throttle_time_ms", False)}:
                 found = found or "a quota throttles the run"
             paths = [f.path or name for f in one.fields] or [name]
             if self.has_acls and all("authorized_operations" in path for path in paths):
@@ -233,9 +230,7 @@ def _touched_settings(target: Target, recording: Recording) -> dict[str, bool]:
 
 def _recorded(recording: Recording, scenario: str, step: str) -> Any:
     observed = recording.scenarios.get(scenario)
-    return (
-        next((e.answer for e in observed.transcript if e.step == step), None) if observed else None
-    )
+    return observed and next((e.answer for e in observed.transcript if e.step == step), None)
 
 
 def _of_settings(touched: dict[str, bool]) -> Iterator[Doubt]:

@@ -40,6 +40,7 @@ if TYPE_CHECKING:
 CRASHES_MAX = 20
 FAILED_STOP_S = 2  # for what is left of a failed broker to end after SIGTERM
 TRACE_LINES = 8
+OF_THE_REQUEST = "step", "api", "version", "request", "actual", "marks"  # in a Difference
 NUMBERS = re.compile(r"0x\w+|(?<![a-z]:)\b\d+")  # except those of source lines
 
 
@@ -156,17 +157,8 @@ class StartedRun:
         self._report(check, last, failure, known.check_id)
 
     def _report(self, check: Check, last: Difference, failure: str, first_in: str = "") -> None:
-        difference = Difference(
-            step=last.step,
-            api=last.api,
-            version=last.version,
-            request=last.request,
-            actual=last.actual,
-            marks=last.marks,
-            failure=failure,
-            place=BROKER_FAILS,
-            first_crash=first_in,
-        )
+        kept = {name: getattr(last, name) for name in OF_THE_REQUEST}
+        difference = Difference(**kept, failure=failure, place=BROKER_FAILS, first_crash=first_in)
         blamed = Check(check.id, check.area, Outcome.DIFFERENT, "", [difference])
         self._run.update([replace(blamed, obstacle=Obstacle.CRASH)])
 

@@ -13,7 +13,6 @@ import pytest
 from kbroker.compat.fatal import FatalRequest
 from kbroker.compat.kit.waiting import WaitTimeout
 from kbroker.compat.marks import Timed
-from kbroker.compat.plugin import Unsupported
 from kbroker.compat.raw import RawClient
 from kbroker.compat.reports.areas import area_of_test
 from kbroker.compat.reports.circumstances import leaves
@@ -28,6 +27,7 @@ from kbroker.compat.reports.results import (
     Obstacle,
     Outcome,
 )
+from kbroker.compat.served import NotServed
 from kbroker.compat.tree import error_name, tree_of
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
@@ -39,6 +39,8 @@ if TYPE_CHECKING:
 
 COMMAND = Path(__file__).resolve().parent
 SUITE = COMMAND.parent
+# What kept a test from a verdict, by the cause of its skip.
+OBSTACLES: dict[type, Obstacle] = {FatalRequest: Obstacle.CRASH, TimeoutError: Obstacle.TOO_SLOW}
 # Stock clients say so if the broker does not advertise an API that they need.
 UNSUPPORTED_BY_CLIENTS = re.compile(r"_UNSUPPORTED_FEATURE|IncompatibleBrokerVersion")
 # Helpers that prepare a test. A failure in one says nothing about the test's subject.
@@ -49,10 +51,6 @@ USUALLY_EMPTY = {"node_endpoints", "headers", "error_message", "throttle_time_ms
 EMPTY: tuple[object, ...] = (None, "", b"", [])
 TEXT_CHARACTERS_MAX = 2000
 WAITS_IN_VAIN = TimeoutError, WaitTimeout, pytest.fail.Exception  # the last is the time limit's
-
-
-class TooSlow(pytest.skip.Exception):  # type: ignore[name-defined, misc]
-    """A test has run out of time without being stuck."""
 
 
 def planned_check(nodeid: str, reason: str = "") -> Check:
@@ -100,14 +98,9 @@ class Observer:
             if call.when == "call":
                 check.outcome = Outcome.EQUAL
         elif call.excinfo.errisinstance(pytest.skip.Exception):
-            check.reason = str(call.excinfo.value)
-            if isinstance(call.excinfo.value.__cause__, FatalRequest):
-                check.obstacle = Obstacle.CRASH
-            elif call.excinfo.errisinstance(TooSlow):
-                check.obstacle = Obstacle.TOO_SLOW
-            elif call.excinfo.errisinstance(Unsupported) or re.search(
-                "is not finalized|is refused", check.reason
-            ):
+            check.reason, cause = str(call.excinfo.value), call.excinfo.value.__cause__
+            check.obstacle = OBSTACLES.get(type(cause))
+            if type(cause) is NotServed or re.search("is not finalized|is refused", check.reason):
                 check.outcome = Outcome.NOT_SUPPORTED
         elif UNSUPPORTED_BY_CLIENTS.search(text := call.excinfo.exconly()):
             check.outcome, check.reason = Outcome.NOT_SUPPORTED, text.splitlines()[0]

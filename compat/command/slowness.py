@@ -21,10 +21,8 @@ SUITE = Path(__file__).resolve().parents[1]
 TESTS = (str(SUITE / "behaviour"), str(SUITE / "clients"))
 SESSION_S = 45  # Apache Kafka's default for consumer, share and streams groups
 # The errors that a pause of the broker or of this machine can cause.
-OF_A_PAUSE = {
-    *("REQUEST_TIMED_OUT", "COORDINATOR_LOAD_IN_PROGRESS"),
-    *("UNKNOWN_MEMBER_ID", "REBALANCE_IN_PROGRESS", "ILLEGAL_GENERATION"),
-}
+OF_A_MEMBER = "UNKNOWN_MEMBER_ID", "REBALANCE_IN_PROGRESS", "ILLEGAL_GENERATION"
+OF_A_PAUSE = {"REQUEST_TIMED_OUT", "COORDINATOR_LOAD_IN_PROGRESS", *OF_A_MEMBER}
 
 
 class Position:

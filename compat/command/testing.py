@@ -19,7 +19,7 @@ from kbroker.wire.api_keys import ApiKey
 
 from .plan import DONE, PLANNED
 from .predating import may_have_old_coordinator
-from .pytest_checks import Observer, TooSlow, planned_check
+from .pytest_checks import Observer, planned_check
 from .slowness import Position
 
 if TYPE_CHECKING:
@@ -188,7 +188,8 @@ def time_limits(
         if stuck_s >= call_s:
             pytest.fail(f"no progress for {call_s:g} s")
         if clock() - began >= test_s:
-            raise TooSlow(f"{Obstacle.TOO_SLOW}: it was still making progress after {test_s:g} s")
+            reason = f"{Obstacle.TOO_SLOW}: it was still making progress after {test_s:g} s"
+            raise pytest.skip.Exception(reason) from TimeoutError
 
     return look
 

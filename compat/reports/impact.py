@@ -343,9 +343,8 @@ def _in_context(difference: Difference, field: Field) -> Cause | None:
     api, name = difference.api, leaf(difference.api, field.path)
     if is_unread_timestamp(difference, field):
         why = "Consumers take each record's own timestamp. Only tools that show batches read this."
-        return Cause(
-            Severity.DETAIL, f"{api}: {name} differs in a batch's header", why, f"{api}.header"
-        )
+        title = f"{api}: {name} differs in a batch's header"
+        return Cause(Severity.DETAIL, title, why, f"{api}.header")
     if Harmless.AMOUNT in difference.marks and isinstance(field.actual, list) and field.actual:
         title = "Fetch: other amounts within the byte limits"
         return Cause(Severity.DETAIL, title, _purpose(api), "Fetch.max_bytes")

@@ -392,8 +392,8 @@ def test_a_failed_comparison_is_reduced_to_its_kinds_of_mismatch(expected, actua
 
 TESTS = """
 import pytest
-from kbroker.compat.plugin import Unsupported
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import NotServed
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 def make_topic(): raise OSError("no")
 def test_passes(): pass
@@ -402,7 +402,7 @@ def test_fails():
     came = 4
     assert came == 3
 def test_unprepared(): make_topic()
-def test_unserved(): raise Unsupported("Fetch v4 is not served")
+def test_unserved(): raise pytest.skip.Exception("it lacks Fetch v4") from NotServed
 def test_skipped(): pytest.skip("needs a broker of its own")
 def test_client(): raise OSError("KafkaError{code=_UNSUPPORTED_FEATURE}")
 @pytest.fixture

@@ -12,12 +12,12 @@ from kbroker.compat.differential.scenarios import all_scenarios
 from kbroker.compat.fatal import FatalRequest
 from kbroker.compat.kit.waiting import WaitTimeout, comes_to
 from kbroker.compat.marks import Timed, Unsent
-from kbroker.compat.plugin import Unsupported
 from kbroker.compat.raw import RawClient
 from kbroker.compat.reports.impact import leaf
 from kbroker.compat.reports.results import Field, Obstacle
 from kbroker.compat.reports.stock_clients import APIS
 from kbroker.compat.reports.tables import table
+from kbroker.compat.served import NotServed
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.metadata import MetadataRequest
 
@@ -67,7 +67,6 @@ def observed(observer, call=int, teardown=int):
 @pytest.mark.parametrize(
     ("error", "outcome"),
     [
-        (Unsupported("it lacks Fetch v4"), "not supported"),
         (pytest.skip.Exception("Fetch v4 is not served"), "not judged"),
         (OSError("IncompatibleBrokerVersion"), "not supported"),
         (OSError("Fetch v4 is not advertised"), "different"),
@@ -80,10 +79,18 @@ def test_only_a_missing_api_or_feature_is_not_supported(observer, error, outcome
     assert (check.outcome, str(error) in check.reason) == (outcome, outcome != "different")
 
 
-def test_a_test_that_needs_a_fatal_request_is_not_judged(observer):
-    (skip := Unsupported("any words")).__cause__ = FatalRequest()
+@pytest.mark.parametrize(
+    ("cause", "outcome", "obstacle"),
+    [
+        (NotServed(), "not supported", None),
+        (FatalRequest(), "not judged", Obstacle.CRASH),
+        (TimeoutError(), "not judged", Obstacle.TOO_SLOW),
+    ],
+)
+def test_the_cause_of_a_skip_decides_its_outcome(observer, cause, outcome, obstacle):
+    (skip := pytest.skip.Exception("any words")).__cause__ = cause
     check = observed(observer, lambda: throw(skip))
-    assert (check.outcome, check.obstacle) == ("not judged", Obstacle.CRASH)
+    assert (check.outcome, check.obstacle) == (outcome, obstacle)
 
 
 @pytest.mark.parametrize(

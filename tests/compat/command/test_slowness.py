@@ -49,8 +49,9 @@ def test_a_test_that_is_stuck_in_one_call_fails(monkeypatch):
 
 def test_a_slow_test_may_go_on_and_is_not_judged_in_the_end(monkeypatch):
     assert run_a_test(monkeypatch, calls=2, seconds_each=4) == 108
-    with pytest.raises(pytest.skip.Exception, match="too slow to judge"):
+    with pytest.raises(pytest.skip.Exception, match="too slow to judge") as skip:
         run_a_test(monkeypatch, calls=3, seconds_each=4)
+    assert isinstance(skip.value.__cause__, TimeoutError)
 
 
 def test_a_pause_excuses_only_what_it_can_cause():
