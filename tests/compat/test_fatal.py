@@ -44,3 +44,9 @@ def test_two_fatal_requests_with_different_values_rule_out_only_their_version():
     assert (one.matches(first, 12), one.matches(third, 12)) == (True, False)
     both = one.widened(other)
     assert (both.matches(third, 12), both.matches(third, 11)) == (True, False)
+
+
+def test_a_null_that_two_fatal_requests_of_one_version_share_still_tells_them_from_others():
+    other = Fatal.of("OffsetFetch", 5, tree_of(OffsetFetchRequest("named", None), 5), "-old-")
+    both = of_all_topics(5).widened(other)
+    assert [both.matches(one, 5) for one in (ALL, NONE)] == [True, False]

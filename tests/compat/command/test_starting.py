@@ -10,7 +10,8 @@ import pytest
 
 from kbroker.compat.brokers import Address
 from kbroker.compat.command import starting
-from kbroker.compat.command.crashes import signature
+from kbroker.compat.command.crashes import Crash, signature
+from kbroker.compat.fatal import Fatal
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
 
@@ -190,3 +191,12 @@ def test_two_python_tracebacks_are_told_apart_by_their_innermost_calls():
 
     first = signature(trace("fetch", "one"))
     assert signature(trace("fetch", "other")) == first != signature(trace("commit", "one"))
+
+
+def test_crashes_are_alike_only_with_the_same_trace_and_no_other_api():
+    def crash(trace, api):
+        return Crash("a", [*trace], api and Fatal(api, frozenset()))
+
+    others = ("x", "Fetch"), ("x", None), ("y", "Fetch"), ("x", "Produce")
+    assert [crash("x", "Fetch").is_like(crash(*one)) for one in others] == [1, 1, 0, 0]
+    assert not crash("", None).is_like(crash("", None))
