@@ -5,10 +5,11 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, TopicPartition
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaException, TopicPartition
 from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
@@ -176,7 +177,8 @@ def test_librdkafka_lists_offsets_by_special_value_and_by_timestamp(
 def test_an_unknown_topic_is_an_error_without_auto_creation(
     broker: Broker, unique: Callable[[str], str]
 ) -> None:
-    from kbroker.compat.clients.librdkafka import Librdkafka
-
-    with pytest.raises(KafkaException):
-        Librdkafka().offset_range(broker.bootstrap, unique("absent"), 0)
+    consumer = Consumer(
+        {**login.for_librdkafka(broker.bootstrap), "group.id": "unused", "log_level": 0}
+    )
+    with closing(consumer), pytest.raises(KafkaException):
+        consumer.get_watermark_offsets(TopicPartition(unique("absent"), 0), TIMEOUT_S, cached=False)
