@@ -11,7 +11,7 @@ import pytest
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import WaitTimeout, until
 from kbroker.compat.placing import placed
-from kbroker.compat.served import Prefer
+from kbroker.compat.served import NotServed, Prefer
 from kbroker.storage.record.batch import BatchHeader, Record, records
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
@@ -59,12 +59,12 @@ class Topic:
 
 
 def compacted_topic(raw: RawClient, name: str, config: dict[str, str]) -> Topic:
-    """Create a compacted topic. Skips the test if the broker refuses compaction."""
+    """Create a compacted topic. Raises NotServed if the broker refuses compaction."""
     request = request_for.create_topic(name, configs=config)
     placed(request.topics[0])
     (made,) = raw.ask(request, Prefer(7), CreateTopicsResponse).topics
     if made.error_code in REFUSED:
-        pytest.skip(f"cleanup.policy=compact is refused: {made.error_message}")
+        raise NotServed(f"cleanup.policy=compact is refused: {made.error_message}")
     assert_none(made.error_code)
     await_leaders(raw, name, 1)
     return Topic(name, TopicId.of(describe(raw, name)))

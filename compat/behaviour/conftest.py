@@ -10,6 +10,7 @@ from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.behaviour.topic_requests import make_topic
 from kbroker.compat.behaviour.transactions import TransactionalProducer
 from kbroker.compat.raw import RawClient
+from kbroker.compat.served import NotServed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -75,7 +76,8 @@ def transaction_version(request: pytest.FixtureRequest, transactions: int) -> in
     """Provide the transaction.version that the client uses. Brokers at 2 also serve version 1."""
     version: int = request.param
     if version > max(transactions, 1):
-        pytest.skip(f"transaction.version {version} is not finalized")
+        reason = f"transaction.version {version} is not finalized"
+        raise pytest.skip.Exception(reason) from NotServed
     return version
 
 

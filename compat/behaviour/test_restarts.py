@@ -6,7 +6,6 @@ first halves. If the broker keeps nothing, one test fails and the others are ski
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -30,7 +29,7 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.behaviour.transactions import coordinate_transactions, ends
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.kit.waiting import WaitTimeout, attempts, comes_to
+from kbroker.compat.kit.waiting import attempts, comes_to
 from kbroker.compat.patience import patience
 from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
@@ -110,8 +109,7 @@ def restarted(
             state.results[preparation] = name, error  # its own test raises it
     oldest, _ = state.prepared(before.one_record)
     restart(request.param)
-    with suppress(WaitTimeout):
-        state.keeps_data = (state.end_offset(oldest) or 0) > 0
+    state.keeps_data = (state.end_offset(oldest) or 0) > 0
     return state
 
 

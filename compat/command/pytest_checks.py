@@ -100,7 +100,7 @@ class Observer:
         elif call.excinfo.errisinstance(pytest.skip.Exception):
             check.reason, cause = str(call.excinfo.value), call.excinfo.value.__cause__
             check.obstacle = OBSTACLES.get(type(cause))
-            if type(cause) is NotServed or re.search("is not finalized|is refused", check.reason):
+            if type(cause) is NotServed:
                 check.outcome = Outcome.NOT_SUPPORTED
         elif UNSUPPORTED_BY_CLIENTS.search(text := call.excinfo.exconly()):
             check.outcome, check.reason = Outcome.NOT_SUPPORTED, text.splitlines()[0]
