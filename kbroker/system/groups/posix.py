@@ -158,18 +158,20 @@ async def open_group(
 
 
 class ShellSession:
-    """A shell command and the processes in its session, for a caller that does not use Trio."""
+    """A shell command and its descendants, even daemons, for a caller that does not use Trio."""
 
     def __init__(self, command: str, output: IO[bytes]) -> None:
+        mark = secrets.token_hex(8)
         self.leader = subprocess.Popen(
             [SHELL, "-c", command],
+            env={**os.environ, descendants.MARK_VARIABLE: mark},
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
             start_new_session=True,
         )
-        self._descendants = descendants.Descendants(self.leader.pid)
-        guarding = _guarding(self.leader.pid)
+        self._descendants = descendants.Descendants(self.leader.pid, mark)
+        guarding = _guarding(self.leader.pid, mark=mark)
         self._guard = subprocess.Popen(guarding, stdin=subprocess.PIPE, start_new_session=True)
 
     def send(self, number: signal.Signals) -> None:

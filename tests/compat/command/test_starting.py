@@ -129,8 +129,9 @@ def test_a_clean_stop_waits_for_the_children_of_the_shell(proxy, tmp_path):
     assert (tmp_path / "data" / "flushed").exists()
 
 
-def test_a_broker_that_a_wrapper_moves_to_another_process_group_is_ended(proxy, tmp_path):
-    wrapper = "import os, sys; os.setpgid(0, 0); os.execvp(sys.argv[1], sys.argv[1:])"  # as timeout
+@pytest.mark.parametrize("move", ["setpgid(0, 0)", "setsid()"], ids=["timeout", "setsid"])
+def test_a_broker_that_a_wrapper_moves_to_another_process_group_is_ended(proxy, tmp_path, move):
+    wrapper = f"import os, sys; os.{move}; os.execvp(sys.argv[1], sys.argv[1:])"
     address = Address(*free_ports(1))
     broker = starting.StartedBroker(f"{PYTHON} -c '{wrapper}' {proxy}; true", address, tmp_path)
     broker.start(print)
