@@ -15,15 +15,15 @@ HOPELESS_SHARE = 0.1  # of the usual wait
 
 
 @contextmanager
-def patience(name: str) -> Iterator[float]:
+def patience(name: str, usual_s: float = TIMEOUT_S) -> Iterator[float]:
     """Yield the seconds that a preparation may wait, and note whether it times out."""
     if not (folder := RawClient.terms and RawClient.terms.waits):
-        yield TIMEOUT_S
+        yield usual_s
         return
     worked, timed_out = folder / f"{name}.worked.wait", folder / f"{name}.timed-out.wait"
     is_hopeless = timed_out.exists() and not worked.exists()
     try:
-        yield RawClient.capped(TIMEOUT_S) * (HOPELESS_SHARE if is_hopeless else 1)
+        yield RawClient.capped(usual_s) * (HOPELESS_SHARE if is_hopeless else 1)
     except (TimeoutError, WaitTimeout):
         timed_out.touch()
         raise

@@ -52,11 +52,13 @@ class Restarted:
 
     broker: Broker
     results: dict[object, tuple[str, Any]] = field(default_factory=dict)
+    last_exchanges: dict[object, Any] = field(default_factory=dict)  # of those that failed
     keeps_data: bool = False
 
     def prepared(self, preparation: Callable[[RawClient, str], T]) -> tuple[str, T]:
         name, result = self.results[preparation]
         if isinstance(result, BaseException):
+            RawClient.latest = self.last_exchanges[preparation]
             raise result
         return name, result
 
@@ -107,6 +109,7 @@ def restarted(
                 state.results[preparation] = name, preparation(raw, name)
         except (Exception, pytest.skip.Exception, pytest.fail.Exception) as error:
             state.results[preparation] = name, error  # its own test raises it
+            state.last_exchanges[preparation] = RawClient.latest
     oldest, _ = state.prepared(before.one_record)
     restart(request.param)
     state.keeps_data = (state.end_offset(oldest) or 0) > 0

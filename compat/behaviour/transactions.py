@@ -11,6 +11,7 @@ from kbroker.compat.kit.producers import (
     TransactionalState,
 )
 from kbroker.compat.kit.waiting import read_until
+from kbroker.compat.patience import patience
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnResponse
@@ -51,9 +52,10 @@ IMPLICIT_COMMIT_VERSION = 5
 RETRIABLE = groups.RETRIABLE | {ErrorCode.CONCURRENT_TRANSACTIONS}
 
 
-def retried(ask: Callable[[], R], code: Callable[[R], int]) -> R:
+def retried(ask: Callable[[], R], code: Callable[[R], int], wait: str = "transactions") -> R:
     """Repeat a request until its error is not one that clients retry, and return the response."""
-    return read_until(ask, lambda answer: code(answer) not in RETRIABLE, timeout_s=RETRIED_S)
+    with patience(wait, RETRIED_S) as timeout_s:
+        return read_until(ask, lambda answer: code(answer) not in RETRIABLE, timeout_s=timeout_s)
 
 
 def coordinate_transactions(raw: RawClient, transactional_id: str) -> None:
@@ -62,6 +64,7 @@ def coordinate_transactions(raw: RawClient, transactional_id: str) -> None:
     found = retried(
         lambda: raw.ask(request, Prefer(4), FindCoordinatorResponse).coordinators[0],
         lambda one: one.error_code,
+        "transaction coordinator",  # a broker may name one that never loads
     )
     assert_none(found.error_code)
 

@@ -2,10 +2,14 @@
 
 from contextlib import suppress
 
+import pytest
+
+from kbroker.compat.behaviour.transactions import retried
 from kbroker.compat.guard import Guard
 from kbroker.compat.kit.waiting import WaitTimeout
 from kbroker.compat.patience import forget_waits, patience
 from kbroker.compat.raw import RawClient, Terms
+from kbroker.wire.errors import ErrorCode
 
 
 def wait(name, *, works, error=TimeoutError):
@@ -21,3 +25,10 @@ def test_a_wait_is_short_from_its_first_timeout_until_it_works(monkeypatch, tmp_
     assert [wait("b", works=False, error=WaitTimeout(30, "")) for _ in range(2)] == [30, 3]
     forget_waits()  # a coordinator that loaded before a restart may never load after it
     assert [wait("a", works=False) for _ in range(2)] == [30, 3]
+
+
+def test_a_transaction_coordinator_that_never_loads_is_awaited_once(monkeypatch, tmp_path):
+    monkeypatch.setattr(RawClient, "terms", Terms(Guard(""), None, 0.05, waits=tmp_path))
+    for limit in (r"0\.05 s", r"0\.005 s"):
+        with pytest.raises(WaitTimeout, match=limit):
+            retried(lambda: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, int)
