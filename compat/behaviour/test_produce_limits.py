@@ -264,7 +264,7 @@ def test_every_produce_version_appends_the_batch(
 
 
 def test_a_few_trailing_bytes_after_the_batch_are_dropped(raw: RawClient, topic: str) -> None:
-    sent = batch(b"v")
+    sent = batch(b"v", timestamps=[now_ms() - 1000])  # the broker's own time could equal now
     assert_none(produce(raw, topic, sent + b"\0" * 5).error_code)
     found = fetch(raw, fetch_request(TopicId.of(describe(raw, topic)), 0))
     assert bytes_of(found)[16:] == sent[16:]  # the broker sets the offset and the epoch
