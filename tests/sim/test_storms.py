@@ -193,6 +193,9 @@ KEPT = {
     "a reader without a leader epoch was out of range at a follower": RecordStorm.of(6099, nodes=3),
     "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),
     "batches stored behind an unacknowledged one made it expire": RecordStorm.of(56, nodes=3),
+    "the operator did not format the new disk of a partition's only replica": ConsumerStorm(
+        2239752761, (Fault(9.861, "a disk is replaced", 2.279, 4),), features=(OPERATOR, MISTAKES)
+    ),
     "a replica that had been reported as lost led on a new disk": replace(
         RecordStorm.of(972305738, nodes=3),
         release="3.9",

@@ -291,6 +291,9 @@ class Mistakes:
             self._on_new_disk(node)
             node.format(voters.initial_voters(node, ()))
             self._directories[node] = voters.directory(node.id, node.lives)
+        else:
+            # Apache Kafka never starts without this, and kbroker not if an only replica was there.
+            node.format_further(MORE_DATA)
 
     async def _leave_out(self, node: Node, for_s: float, rng: Random) -> None:
         """Run without a directory. Before it returns, remove its logs that were created again."""

@@ -28,7 +28,7 @@ from outcome import Error
 
 from kbroker.broker.metadata_log import log as metadata_log
 from kbroker.broker.node.broker import Broker
-from kbroker.broker.node.directories.formatting import format_node
+from kbroker.broker.node.directories.formatting import format_node, format_others
 from kbroker.broker.node.directories.log_paths import LogPaths
 from kbroker.broker.node.errors import BrokerStopped, StartupError
 from kbroker.broker.node.settings import BrokerSettings
@@ -36,6 +36,7 @@ from kbroker.client.cluster import connect
 from kbroker.config import BrokerConfig
 from kbroker.controller.features import levels_of
 from kbroker.storage.errors import DiskError
+from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 
@@ -304,6 +305,18 @@ class Node:
             rng=Random(self.id),
             now_ms=0,
         )
+
+    def format_further(self, log_dir: str) -> None:
+        """Format an empty directory beside that of the metadata log, as --ignore-formatted does."""
+        config = BrokerConfig({"node.id": str(self.id), **self.settings})
+        rng = Random(f"{self.name} {self.lives} {log_dir}")  # each new disk has its own id
+        directory = open_log_dir(
+            self.disk, log_dir, rng=rng, now_ms=0, node_id=self.id, cluster_id=self.cluster_id
+        )
+        try:
+            format_others([directory], self.cluster_id, config, rng)
+        finally:
+            directory.abandon()
 
     def replace_disk(self) -> None:
         """Replace the disk with an empty, working one. The node must not be running."""
