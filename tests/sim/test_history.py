@@ -115,6 +115,29 @@ def test_a_gap_at_a_leaders_end_excuses_nothing_once_a_record_in_it_is_committed
         elect(history, successor, end_offset=2)
 
 
+@pytest.mark.parametrize("case", ["copied after compaction", "compacted later", "not compacted"])
+def test_a_follower_may_stay_diverged_only_where_compaction_hid_an_epoch_from_its_leader(case):
+    history = lose_record(1, [TWO, COMMIT], failed=1)
+    history.is_compacted, history.has_lost = case != "not compacted", False
+    history.rewinds.clear()
+    successor, leader, deposed = history.replicas.values()
+    old, diverged = Record(0, 0, b"a", b"old", 0), Record(1, 0, b"a", b"diverged", 0)
+    removed, latest = (Record(each, 1, b"b", b"v", 0) for each in (1, 2))
+    leader.files.records = {old, removed, latest}
+    history.commit(leader, end_offset=3)
+    successor.files.records, deposed.files.records = {old, latest}, {old, diverged, latest}
+    if case == "compacted later":
+        successor.epochs.add(removed)
+    successor.partition.leader_epoch, successor.partition.epoch_start = 9, 3
+    history.elections.epoch = 10  # its empty log is not judged
+    history.elections.check_leader(successor, successor.partition)
+
+    is_allowed = case == "copied after compaction"
+    with nullcontext() if is_allowed else pytest.raises(Violation, match="another batch at 1"):
+        history._compare(deposed, high_watermark=3)
+    assert (history.has_lost, old in history.needed) == (is_allowed, not is_allowed)
+
+
 def with_two_records():
     """Return a history in which only node 2 is eligible, and the replicas of nodes 1 and 2."""
     history = lose_record(1, [TWO, COMMIT], failed=1)

@@ -221,6 +221,17 @@ KEPT = {
         release="3.9",
         clients=("transactions", "lone commits"),
     ),
+    "a leader that had copied a compacted log let a follower stay diverged, as it may": RecordStorm(
+        2542125712,
+        (
+            Fault(4.286, "slow", 9.784, 3),
+            Fault(6.97, "the controller starts on an empty volume", 0.0, 2),
+            Fault(4.029, "a topic is created again while a broker is down", 0.0, 2),
+        ),
+        nodes=3,
+        features=(AUTHORIZER, AGE, MISTAKES, RANDOM_TURNS),
+        clients=("more producers", "readers of followers", "lone commits", "group"),
+    ),
     "a reader did not expect the flipped bit in a batch that compaction had emptied": LongStorm(
         1766884011, features=(FULL_DISK,)
     ),

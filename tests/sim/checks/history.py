@@ -71,6 +71,7 @@ class History:
         self._latest: dict[bytes | None, Record] = {}  # by key
         self._undecided: dict[int, list[Record]] = {}  # of open transactions, by producer id
         self._obsolete: set[Record] = set()  # needed only until the policy allows compaction
+        self._untruncated: set[Record] = set()  # never committed, and kept within a `Limit`
         self._has_transactions = False
         self.rewinds: list[tuple[int, int]] = []  # epochs that began below the committed end
         self._used: set[tuple[Limit, object]] = set()
@@ -338,9 +339,20 @@ class History:
             if self._is_void(record):
                 continue  # it has yet to truncate, which `check_equal` verifies
             self.count("replicas have the same committed records")
-            if self._committed.setdefault(record.offset, record) is not record:
+            committed = self._committed.setdefault(record.offset, record)
+            if committed is record:
+                replica.epochs.add(record)
+            elif record.epoch < committed.epoch and self.elections.hides_divergence(record):
+                self._keep_untruncated(replica, record)
+            else:
                 raise Violation(f"{replica} has another batch at {record.offset} of {self.name}")
-            replica.epochs.add(record)
+
+    def _keep_untruncated(self, replica: Replica, record: Record) -> None:
+        """Accept a deposed leader's record, which supersedes the older ones of its key."""
+        self.allow(Limit.LATE_EPOCH_START, replica)
+        self.has_lost = True
+        self._untruncated.add(record)
+        self.needed -= {x for x in self.needed if x.key == record.key and x.offset < record.offset}
 
     def _check_epochs(self, replica: Replica, partition: Partition) -> None:
         epochs = partition.log.epochs
@@ -414,6 +426,7 @@ class History:
         start_offset = max((each.start_offset for each in replicas), default=0)
         start_offset = max(start_offset, self.start_offset)
         stored = {r for each in replicas for r in each.files.records if r.offset >= start_offset}
+        stored -= self._untruncated
         by_offset: dict[int, Record] = {}
         for record in stored:
             if by_offset.setdefault(record.offset, record) is not record:

@@ -35,6 +35,7 @@ class Limit(Enum):
     FLIPPED_BIT = "no start reads the flipped bit"
     LOST_MARKER = "a replica that lacks a marker misjudges transactions"
     OLDEST_SEGMENTS = "deleted oldest segments move the log start"
+    LATE_EPOCH_START = "a follower truncates too little, as compaction has hidden an epoch's start"
     RECOVERY = "recovery ends at the first invalid batch"
 
 
