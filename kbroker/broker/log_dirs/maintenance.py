@@ -122,8 +122,13 @@ class Maintenance:
         start_offset = partition.log_start_offset
         opened = partition.log
         note = partial(_note_deletion, partition) if LISTENER.get() else None
+        end_offset = partition.high_watermark
+        if partition.flushing is not None:
+            # A follower's high watermark may be above what it has flushed. Deleting the active
+            # segment rolls it, which must wait for that flush, as in `Partition.with_roll`.
+            end_offset = min(end_offset, partition.flushing.held_from)
         try:
-            for sync in retention(opened, self._clock.wall_ms(), partition.high_watermark, note):
+            for sync in retention(opened, self._clock.wall_ms(), end_offset, note):
                 with opened.offline_after_error(but_disk_full=True):
                     await trio.to_thread.run_sync(sync)
         except DiskError as error:

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.broker.node.assembly import Parts
+    from kbroker.broker.partitions.partition import Partition
     from kbroker.harness.control.messages import Fields
     from kbroker.storage.log.unified_log import Log
 
@@ -113,7 +114,7 @@ async def age_logs(parts: Parts) -> None:
     for partition in parts.table:
         if not partition.offline:
             if _is_roll_due(partition.log, now_ms):
-                _roll(partition.log, now_ms)
+                _roll(partition, now_ms)
             partition.log.remove_expired_producers(now_ms)
     await parts.replicas.maintenance.delete_old_segments()
     if parts.services.config.log_cleaner_enable:
@@ -130,7 +131,7 @@ async def compact(parts: Parts, topic: str) -> None:
             continue
         if not partition.log.config.compacts:
             raise ControlError(f"Topic {topic!r} does not have cleanup.policy=compact.")
-        _roll(partition.log, parts.services.clock.wall_ms())
+        _roll(partition, parts.services.clock.wall_ms())
         if not await parts.replicas.cleaner.clean_now(partition, is_forced=True):
             raise ControlError(f"{topic}-{partition.index} cannot be compacted; see the log.")
 
@@ -151,9 +152,12 @@ def _is_roll_due(log: Log, now_ms: int) -> bool:
     return bool(active.size) and active.waited_ms(now_ms, now_ms) + aged_ms > log.config.segment_ms
 
 
-def _roll(log: Log, now_ms: int) -> None:
+def _roll(partition: Partition, now_ms: int) -> None:
+    log = partition.log
     try:
         log.verify_tail()
+        if partition.flushing is not None:  # as in `Partition.with_roll`
+            log.sync_active_segment()
         log.roll(now_ms)
     except StorageError as error:
         raise ControlError(f"{log.topic}-{log.partition} cannot be rolled: {error}.") from error

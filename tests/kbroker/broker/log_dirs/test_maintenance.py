@@ -11,12 +11,14 @@ import trio
 import trio.testing
 
 from kbroker.broker.log_dirs.maintenance import Maintenance
+from kbroker.broker.partitions.follower_writes import append_fetched
 from kbroker.config import BrokerConfig
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import read_offsets
+from kbroker.storage.log.flush import flush
 from kbroker.turns import driver
 from kbroker.turns.driver import ORDINARY_LOGS, Turns
-from tests.kbroker.broker.handlers.data_path import batch
+from tests.kbroker.broker.handlers.data_path import batch, partition_state
 from tests.kbroker.broker.partitions.topic_logs import (
     TopicLogs,
     let_time_pass_until,
@@ -55,6 +57,20 @@ async def test_retention_deletes_segments_by_time_or_size_but_not_from_a_compact
     rig.clock.now_ms += 2 * HOUR_MS
     await rig.maintenance.delete_old_segments()
     assert len(rig.files(".log")) == kept
+
+
+async def test_retention_rolls_a_follower_only_after_the_flush_that_flush_messages_demands():
+    rig = await new_topic_logs({"flush.messages": "1", "retention.ms": str(HOUR_MS)})
+    partition = rig.partition
+    partition.apply(partition_state(2, (1, 2), leader_epoch=7))
+    append_fetched(partition, batch(b"committed without this replica"), 1, 0, rig.clock.now_ms)
+    rig.clock.now_ms += 2 * HOUR_MS
+    await rig.maintenance.delete_old_segments()
+    assert (partition.high_watermark, rig.files(".log")) == (1, [f"{0:020}.log"])
+    flush(partition.log)
+    partition.flushed(1)
+    await rig.maintenance.delete_old_segments()
+    assert rig.files(".log") == [f"{1:020}.log"]
 
 
 async def test_deleted_segment_files_are_removed_after_file_delete_delay_ms(

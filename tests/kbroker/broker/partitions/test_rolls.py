@@ -15,6 +15,7 @@ from kbroker.broker.partitions.rolls import ATTEMPTS_MAX
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.compat.kit import batches, request_for
+from kbroker.harness.control.agent import ageing
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import read_leader_epochs
 from kbroker.storage.errors import RollDue
@@ -271,6 +272,15 @@ def test_a_marker_syncs_what_flush_messages_demands_before_it_rolls(path):
     assert path.disk.has_unsynced_bytes(finished)
     abort(partition)
     assert base_offsets(partition) == [0, 3]
+    assert not path.disk.has_unsynced_bytes(finished)
+
+
+def test_a_roll_that_a_test_asks_for_syncs_what_flush_messages_demands_first(path):
+    partition = due_to_roll(path, flush_messages=1)
+    finished = partition.log.segments.active.file.path
+    assert path.disk.has_unsynced_bytes(finished)
+    ageing._roll(partition, NOW_MS)
+    assert base_offsets(partition) == [0, 2]
     assert not path.disk.has_unsynced_bytes(finished)
 
 
