@@ -47,6 +47,12 @@ if TYPE_CHECKING:
 
     from .usage import Usage
 
+# The requests that convert between record formats at a time. Each needs much memory.
+CONVERSIONS_MAX = 2
+# The large batches that are validated at a time, each of which holds a decompressor.
+# More would cost CPU: their buffers must fit into the memory that glibc keeps (`tuning.py`).
+VALIDATIONS_MAX = 2
+
 
 class CloseConnection(Exception):
     """The connection must be closed instead of responding. The message says why."""
@@ -109,11 +115,12 @@ class Services(NodeServices):
     leader_throttle: Throttle
     telemetry: Telemetry
     stopping: trio.Event  # set when the broker begins to stop: long polls answer at once
-    # Limits the requests that convert between record formats, each of which needs much memory.
-    conversions: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
-    # Limits the large batches that are validated at a time, each of which holds a decompressor.
-    # More would cost CPU: their buffers must fit into the memory that glibc keeps (`tuning.py`).
-    validations: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
+    conversions: trio.CapacityLimiter = field(
+        default_factory=lambda: trio.CapacityLimiter(CONVERSIONS_MAX)
+    )
+    validations: trio.CapacityLimiter = field(
+        default_factory=lambda: trio.CapacityLimiter(VALIDATIONS_MAX)
+    )
     refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
     # Each is called with the id and name of a topic that was created automatically.
     on_auto_creation: list[Callable[[bytes, str], None]] = field(default_factory=list)
