@@ -216,7 +216,7 @@ def test_serving_forbidden_requests_is_one_cause_that_risks_data():
     assert [(one["severity"], one["count"]) for one in found] == [("risks data", 2)]
 
 
-def test_of_two_equally_grave_fields_the_one_that_differs_more_often_names_the_cause():
+def test_a_cause_is_named_after_the_field_that_differs_most_often_if_two_are_equally_grave():
     kafka = {"last_stable_offset": 1, "records": [{}]}
     both = differing(kafka, {"last_stable_offset": 0, "records": []}, api="Fetch")
     (found,) = findings(both, differing(kafka, kafka | {"records": []}, api="Fetch", step="two"))
