@@ -73,6 +73,25 @@ async def test_retention_rolls_a_follower_only_after_the_flush_that_flush_messag
     assert rig.files(".log") == [f"{1:020}.log"]
 
 
+@pytest.mark.parametrize("high_watermark", [1, 2])
+async def test_retention_during_a_flush_deletes_the_segments_that_are_flushed_and_committed(
+    high_watermark,
+):
+    rig = await new_topic_logs({"flush.messages": "1", "retention.ms": str(HOUR_MS)})
+    partition = rig.partition
+    partition.apply(partition_state(2, (1, 2), leader_epoch=7))
+    for offset in range(3):
+        flush(partition.log)
+        partition.flushed(offset)
+        partition.log.roll(rig.clock.now_ms)
+        records = memoryview(offset.to_bytes(8) + batch(b"v")[8:])
+        append_fetched(partition, records, high_watermark, 0, rig.clock.now_ms)
+    assert partition.flushing.held_from == 2
+    rig.clock.now_ms += 2 * HOUR_MS
+    await rig.maintenance.delete_old_segments()
+    assert partition.log_start_offset == high_watermark
+
+
 async def test_deleted_segment_files_are_removed_after_file_delete_delay_ms(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
