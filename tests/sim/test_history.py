@@ -115,27 +115,44 @@ def test_a_gap_at_a_leaders_end_excuses_nothing_once_a_record_in_it_is_committed
         elect(history, successor, end_offset=2)
 
 
-@pytest.mark.parametrize("case", ["copied after compaction", "compacted later", "not compacted"])
+@pytest.mark.parametrize(
+    "case",
+    [
+        "copied after compaction",
+        "compacted later",
+        "still stored",
+        "not compacted",
+        "it led before the offset was written again",
+        "the follower never had that leader",
+    ],
+)
 def test_a_follower_may_stay_diverged_only_where_compaction_hid_an_epoch_from_its_leader(case):
     history = lose_record(1, [TWO, COMMIT], failed=1)
     history.is_compacted, history.has_lost = case != "not compacted", False
     history.rewinds.clear()
     successor, leader, deposed = history.replicas.values()
-    old, diverged = Record(0, 0, b"a", b"old", 0), Record(1, 0, b"a", b"diverged", 0)
-    removed, latest = (Record(each, 1, b"b", b"v", 0) for each in (1, 2))
-    leader.files.records = {old, removed, latest}
-    history.commit(leader, end_offset=3)
+    epoch = 10 if case == "it led before the offset was written again" else 1
+    old, other = Record(0, 0, b"a", b"old", 0), Record(1, 0, b"c", b"other", 0)
+    diverged = Record(2, 0, b"a", b"diverged", 0)
+    removed, latest = (Record(each, epoch, b"b", b"v", 0) for each in (2, 3))
+    leader.files.records = {old, other, removed, latest}
+    history.end_offset = 0
+    history.commit(leader, end_offset=4)
     successor.files.records, deposed.files.records = {old, latest}, {old, diverged, latest}
     if case == "compacted later":
         successor.epochs.add(removed)
-    successor.partition.leader_epoch, successor.partition.epoch_start = 9, 3
-    history.elections.epoch = 10  # its empty log is not judged
+    elif case == "still stored":
+        successor.files.records.add(removed)
+    successor.partition.leader_epoch, successor.partition.epoch_start = 9, 4
+    history.elections.epoch = 11  # its empty log is not judged
     history.elections.check_leader(successor, successor.partition)
+    deposed.leader_epochs = {0, 11} if case == "the follower never had that leader" else {0, 9, 11}
 
     is_allowed = case == "copied after compaction"
-    with nullcontext() if is_allowed else pytest.raises(Violation, match="another batch at 1"):
-        history._compare(deposed, high_watermark=3)
-    assert (history.has_lost, old in history.needed) == (is_allowed, not is_allowed)
+    with nullcontext() if is_allowed else pytest.raises(Violation, match="another batch at 2"):
+        history._compare(deposed, high_watermark=4)
+    assert history.has_lost == is_allowed
+    assert history.needed & {old, other} == ({other} if is_allowed else {old, other})
 
 
 def with_two_records():

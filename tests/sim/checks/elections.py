@@ -60,16 +60,18 @@ class Elections:
         """Return whether a check has seen the leader of this epoch."""
         return epoch in self._leaders
 
-    def hides_divergence(self, record: Record) -> bool:
-        """Return whether a later leader must take a record's offset for a part of its epoch.
+    def hides_divergence(self, replica: Replica, record: Record, committed: Record) -> bool:
+        """Return whether a leader has let the replica keep `record` in place of `committed`.
 
         As in Apache Kafka, a replica that has copied a compacted log begins each epoch at the first
         batch that was left. It lets a diverged follower keep everything below that batch.
         """
-        return not record.is_corrupt and any(
+        if record.is_corrupt or record.epoch >= committed.epoch:
+            return False
+        return any(
             all(offset > record.offset for offset, epoch in held if epoch > record.epoch)
             for leader_epoch, held in self._held.items()
-            if leader_epoch > record.epoch
+            if leader_epoch > committed.epoch and leader_epoch in replica.leader_epochs
         )
 
     def note_state(self, image: PartitionImage) -> None:

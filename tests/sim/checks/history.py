@@ -138,6 +138,7 @@ class History:
         elections = self.elections
         elections.epoch = max([elections.epoch, *(each.leader_epoch for _, each in opened)])
         for replica, partition in opened:
+            replica.leader_epochs.add(partition.leader_epoch)
             if partition.is_leader:
                 elections.check_leader(replica, partition)
                 self.needed -= replica.below_start  # its followers take over its log start
@@ -342,7 +343,7 @@ class History:
             committed = self._committed.setdefault(record.offset, record)
             if committed is record:
                 replica.epochs.add(record)
-            elif record.epoch < committed.epoch and self.elections.hides_divergence(record):
+            elif self.elections.hides_divergence(replica, record, committed):
                 self._keep_untruncated(replica, record)
             else:
                 raise Violation(f"{replica} has another batch at {record.offset} of {self.name}")

@@ -87,6 +87,7 @@ class Replica:
         self.must_leave = False  # the ISR and the ELR, since it was damaged after a clean stop
         self.lacks_marker = False  # in a gap, or it may have copied a log that did
         self.epochs = HeldEpochs()
+        self.leader_epochs: set[int] = set()  # in which it has led or followed
         self.rewinds = 0  # of the partition, that `epochs` has taken into account
         self.start_offset = 0
         self.below_start: set[Record] = set()  # committed after a rewind, below its log start
