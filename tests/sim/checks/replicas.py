@@ -218,6 +218,7 @@ class Replicas(Observer):
                 self.on_swap(history, replica)
         elif replica.partition is not None:  # it may have truncated since the last look
             replica.epochs.forget_from(replica.partition.log_end_offset)
+            replica.leader_epochs.add(replica.partition.leader_epoch)  # a look may miss it
         replica.is_changed = True
 
     def _check_roll(self, node: Node, directory: str) -> None:
