@@ -132,6 +132,42 @@ def test_the_leaders_quorum_deadline_and_replicated_offset_follow_a_majority_of_
     assert tracker.successors() == keys[1:]
 
 
+@pytest.mark.parametrize(
+    ("known_directory", "replicated"),
+    [(b"current", 9), (None, 9), (b"lost", -1)],
+    ids=["same disk", "disk was not known", "new disk"],
+)
+def test_a_voter_keeps_its_progress_in_a_new_voter_set_unless_it_has_a_new_disk(
+    known_directory: bytes | None, replicated: int
+) -> None:
+    leader, known = ReplicaKey(1, b"leader"), ReplicaKey(2, known_directory)
+    tracker = Tracker(leader, VoterSet.of(leader, known), 0, 300)
+    tracker.note_local(9)
+    tracker.note_fetch(known, 9, 9, 100)
+    tracker.change_voters(VoterSet.of(leader, ReplicaKey(2, b"current")), 200)
+    assert tracker.replicated_offset() == replicated
+
+
+def test_the_fetch_of_a_removed_voter_does_not_keep_a_leader_from_stepping_down() -> None:
+    keys = [ReplicaKey(i) for i in (1, 2, 3, 4, 5)]
+    tracker = Tracker(keys[0], VoterSet.of(*keys), 0, 300)
+    tracker.note_fetch(keys[4], 9, 9, 50)
+    tracker.change_voters(VoterSet.of(*keys[:4]), 100)
+    tracker.note_fetch(keys[1], 9, 9, 200)
+    assert tracker.quorum_deadline_ms == 400
+    tracker.note_fetch(keys[2], 9, 9, 250)
+    assert tracker.quorum_deadline_ms == 550
+
+
+def test_a_leaders_own_log_counts_again_when_it_returns_to_the_voter_set() -> None:
+    one, two = ReplicaKey(1), ReplicaKey(2)
+    tracker = Tracker(one, VoterSet.of(two), 0, 300)
+    tracker.note_local(9)
+    tracker.note_fetch(two, 9, 9, 100)
+    tracker.change_voters(VoterSet.of(one, two), 200)
+    assert tracker.replicated_offset() == 9
+
+
 def test_observers_do_not_count_and_are_forgotten_when_silent() -> None:
     one = ReplicaKey(1)
     tracker = Tracker(one, VoterSet.of(one), 0, 300)

@@ -12,9 +12,10 @@ from kbroker.broker.partitions.follower_writes import append_fetched
 from kbroker.broker.partitions.partition import Partition
 from kbroker.storage import file_names
 from kbroker.storage.append_origin import Origin
-from kbroker.storage.errors import OutOfDescriptors
+from kbroker.storage.errors import DiskError, OffsetOutOfRange, OutOfDescriptors
 from kbroker.storage.log.flush import begin_flush, finish_flush
 from kbroker.storage.log.truncation import truncate_to
+from kbroker.wire.errors import ErrorCode, RequestError
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs
 from tests.kbroker.broker.cluster_image import NODE_ID, topic_id
 from tests.kbroker.broker.handlers.data_path import DataPath, batch, partition_state
@@ -198,3 +199,35 @@ async def test_delete_records_fails_cleanly_without_a_free_descriptor_and_can_be
     assert (rig.partition.offline, log.log_start_offset) == (False, 0)
     assert delete_records(rig.partition, 1).watermark == 1
     assert log.log_start_offset == 1
+
+
+async def test_a_disk_failure_in_delete_records_takes_the_partition_offline() -> None:
+    rig = await new_topic_logs({})
+    rig.append(2)
+    partition = rig.partition
+    partition.log.segments.active.release()
+    partition.log.loaded_producers = None
+    rig.disk.fail_next("open", errno.EIO, "/t-0/")
+    with pytest.raises(DiskError):
+        delete_records(partition, 1)
+    assert partition.offline
+
+
+async def test_delete_records_never_deletes_beyond_the_high_watermark() -> None:
+    rig = await new_topic_logs({})
+    rig.append(1)
+    rig.partition.apply(partition_state(NODE_ID, (NODE_ID, 2), leader_epoch=8))
+    rig.append(1)  # the follower lacks it
+    with pytest.raises(OffsetOutOfRange):
+        delete_records(rig.partition, 2)
+    delete_records(rig.partition, -1)
+    assert rig.partition.log_start_offset == 1
+
+
+async def test_delete_records_is_refused_for_a_compacted_topic_unless_it_also_deletes() -> None:
+    compacted = await new_topic_logs({"cleanup.policy": "compact"})
+    with pytest.raises(RequestError) as raised:
+        delete_records(compacted.partition, 0)
+    assert raised.value.code is ErrorCode.POLICY_VIOLATION
+    both = await new_topic_logs({"cleanup.policy": "compact,delete"})
+    assert delete_records(both.partition, 0).outcome is ErrorCode.NONE

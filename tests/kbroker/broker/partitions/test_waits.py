@@ -18,12 +18,13 @@ from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.log.flush import flush
 from kbroker.storage.log.validator import validate
 from kbroker.storage.record.builder import build_marker
+from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.handlers.data_path import batch, partition_state
 from tests.storage.logs import assigned
 
-from .topic_logs import new_topic_logs
+from .topic_logs import TopicLogs, new_topic_logs
 
 EPOCH = 10
 LOST = ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -158,6 +159,31 @@ async def test_a_followers_high_watermark_does_not_pass_its_own_log_end_offset(p
     elect(partition, 2, EPOCH + 1)
     append_fetched(partition, assigned((1, 1, EPOCH + 1)), 9, 0, NOW_MS)
     assert (partition.high_watermark, partition.log_end_offset) == (2, 2)
+
+
+async def test_a_config_change_does_not_move_a_followers_high_watermark():
+    partition = (await new_topic_logs({})).partition
+    elect(partition, 2, EPOCH)
+    append_fetched(partition, assigned((0, 1, EPOCH)), 0, 0, NOW_MS)
+    partition.reconfigure(partition.log.config)
+    assert (partition.high_watermark, partition.log_end_offset) == (0, 1)
+
+
+async def test_a_write_that_waits_for_more_replicas_completes_when_min_insync_replicas_is_lowered():
+    rig, key = TopicLogs(), "min.insync.replicas"
+    await rig.publish(rig.cluster.add_topic("t", configs={key: "2"}, replicas=(1, 2), isr=(1,)))
+    wait = produce(rig.partition, ACKS_ALL)
+    assert rig.partition.high_watermark == 0
+    await rig.publish(rig.cluster.set_config(ResourceType.TOPIC, "t", key, "1"))
+    assert wait.outcome is ErrorCode.NONE
+
+
+async def test_all_replicas_commit_a_write_even_if_min_insync_replicas_asks_for_more():
+    partition = (await new_topic_logs({"min.insync.replicas": "3"})).partition
+    elect(partition, 1, EPOCH)
+    wait = produce(partition, ACKS_ALL)
+    note_follower_fetch(partition, 2, -1, end_offset=1, start_offset=0)
+    assert wait.outcome is ErrorCode.NONE
 
 
 async def test_a_write_completes_when_the_controller_removes_a_lagging_follower_from_the_isr(

@@ -58,17 +58,25 @@ def test_a_deadline_set_to_a_past_time_while_firing_waits_for_the_next_poll() ->
     assert list(deadlines.expired(20)) == [deadline]
 
 
-def test_cancelled_deadlines_do_not_pile_up() -> None:
-    deadlines: Deadlines[str] = Deadlines()
-    kept = [Deadline(OWNER, "due") for _ in range(10)]
-    for deadline in kept:
-        deadlines.set(deadline, 1_000_000)
-    for _ in range(10_000):
-        deadline = Deadline(OWNER, "due")
-        deadlines.set(deadline, 500_000)
-        deadlines.cancel(deadline)
+def test_cancelled_deadlines_are_dropped_in_bulk_and_the_others_fire_on_time() -> None:
+    deadlines: Deadlines[int] = Deadlines()
+    kept, rebuilds = [], 0
+    for step in range(10_000):
+        due_ms = step * 7919 % 10_000 + 1  # each time once, out of order
+        deadline = Deadline(OWNER, due_ms)
+        deadlines.set(deadline, due_ms - step % 3)
+        deadlines.set(deadline, due_ms)  # this postpones two of three
+        if step % 100 == 0:
+            kept.append(deadline)
+        else:
+            size = len(deadlines)
+            deadlines.cancel(deadline)
+            rebuilds += len(deadlines) < size
     assert len(deadlines) < 1_000
-    assert set(deadlines.expired(2_000_000)) == set(kept)
+    assert rebuilds < 100  # each one reads the whole heap
+    assert set(deadlines.scheduled()) == set(kept)
+    for deadline in sorted(kept, key=lambda each: each.event):
+        assert list(deadlines.expired(deadline.event)) == [deadline]
 
 
 def test_deadlines_fire_as_in_a_simple_model_under_random_operations() -> None:

@@ -8,6 +8,7 @@ from kbroker.compat.kit import request_for
 from kbroker.wire.codec import encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
+from kbroker.wire.messages.leave_group import MemberIdentity
 from kbroker.wire.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 from kbroker.wire.records.consumer_protocol_assignment import ConsumerProtocolAssignment
 from kbroker.wire.records.consumer_protocol_subscription import (
@@ -160,6 +161,38 @@ def test_a_group_is_downgraded_only_if_it_fits_the_size_of_a_classic_group(size_
     rig.settle(new, Classic(rig).rejoin(), Classic(rig).rejoin())
     new.leave()
     assert [kind for kind, _ in rig.listed()] == [last_type]
+
+
+@pytest.mark.parametrize(
+    ("member_id", "instance_id", "error"),
+    [
+        ("stranger", None, ErrorCode.UNKNOWN_MEMBER_ID),
+        ("", "unknown", ErrorCode.UNKNOWN_MEMBER_ID),
+        ("dynamic", "i", ErrorCode.FENCED_INSTANCE_ID),
+    ],
+)
+def test_a_refused_leave_group_changes_nothing_in_a_consumer_group(member_id, instance_id, error):
+    rig = ConsumerRig()
+    rig.settle(rig.consumer("dynamic"), rig.consumer("static", instance_id="i"))
+    before = rig.snapshot()
+    response = rig.leave(MemberIdentity(member_id=member_id, group_instance_id=instance_id))
+    assert [each.error_code for each in response.members] == [error]
+    assert rig.snapshot() == before
+
+
+def test_leave_group_removes_a_member_of_a_consumer_group_by_its_instance_id_alone():
+    rig = ConsumerRig()
+    rig.settle(rig.consumer("dynamic"), rig.consumer("static", instance_id="i"))
+    (outcome,) = rig.leave(MemberIdentity(member_id="", group_instance_id="i")).members
+    assert (outcome.error_code, rig.member_ids()) == (ErrorCode.NONE, ["dynamic"])
+
+
+def test_a_consumer_group_refuses_the_heartbeat_of_a_classic_members_older_generation():
+    rig = ConsumerRig()
+    old = Classic(rig).rejoin()
+    rig.settle(old, rig.consumer("new"))
+    old.generation -= 1
+    assert old.heartbeat() is ErrorCode.ILLEGAL_GENERATION
 
 
 def test_the_rebalance_after_a_downgrade_survives_a_restart():
