@@ -119,6 +119,8 @@ def test_the_groups_of_a_header_separator_do_not_become_headers():
         r"^CN=([\w-.]+).*/$1",
         r"^(?:CN=([^,]*))?+.*/$1",
         r"^(?:(?:CN=([^,]*))?(?:OU=\w+)?,?)*$/$1",
+        r"^(?=CN=([^,]+)).*/$1",
+        r"^(?:CN=(?>([^,]+))).*/$1",
         r"^(?i)cn=([^,]+).*/$1",
         r"\QCN=\E([^,]+).*\z/$1",
         r"CN=\h*(?<all>a(?<n>p)\k<n>[^,]+).*/${all}",
@@ -128,10 +130,21 @@ def test_a_mapping_rule_in_javas_syntax_maps_as_in_kafka(rule):
     assert PrincipalRules(f"RULE:{rule}/,DEFAULT").apply("CN=app.one,OU=Shop") == "app.one"
 
 
-def test_a_group_that_may_capture_other_text_than_in_java_is_refused_only_if_it_is_used():
-    assert PrincipalRules("RULE:CN=(a)(b*?)*$/$1/").apply("CN=ab") == "a"
-    with pytest.raises(ValueError, match="group 2 is not supported: it is in a repeated group"):
-        PrincipalRules("RULE:CN=(a)(b*?)*$/$2/")
+@pytest.mark.parametrize(
+    ("expression", "place"),
+    [
+        ("CN=(a)(b*?)*$", "in a repeated group"),
+        ("CN=(a)(?!(b)c).*", "in lookaround"),
+        ("CN=(a)(?:(?=(b))c|b)", "in lookaround"),
+        ("CN=(a)(?=(?:(b)c|b)($)).*", "in lookaround"),
+    ],
+)
+def test_a_group_that_may_capture_other_text_than_in_java_is_refused_only_if_it_is_used(
+    expression, place
+):
+    assert PrincipalRules(f"RULE:{expression}/$1/").apply("CN=ab") == "a"
+    with pytest.raises(ValueError, match=f"group 2 is not supported: it is {place}"):
+        PrincipalRules(f"RULE:{expression}/$2/")
 
 
 @pytest.mark.parametrize(

@@ -22,6 +22,7 @@ from kbroker.wire.messages.alter_user_scram_credentials import (
 )
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.create_delegation_token import (
+    CreatableRenewers,
     CreateDelegationTokenRequest,
     CreateDelegationTokenResponse,
 )
@@ -33,6 +34,10 @@ from kbroker.wire.messages.describe_configs import (
 from kbroker.wire.messages.describe_delegation_token import (
     DescribeDelegationTokenRequest,
     DescribeDelegationTokenResponse,
+)
+from kbroker.wire.messages.expire_delegation_token import (
+    ExpireDelegationTokenRequest,
+    ExpireDelegationTokenResponse,
 )
 from kbroker.wire.messages.incremental_alter_configs import AlterableConfig
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
@@ -59,6 +64,11 @@ async def begun(rig, mechanism, caller=None):
     response = await caller.call(SaslHandshakeRequest(mechanism=mechanism), SaslHandshakeResponse)
     assert response.error_code == 0
     return caller
+
+
+async def count_tokens(connection):
+    request = DescribeDelegationTokenRequest(owners=None)
+    return len((await connection.ask(request, DescribeDelegationTokenResponse)).tokens)
 
 
 async def send(caller, token):
@@ -259,12 +269,38 @@ async def test_a_delegation_token_works_until_it_expires_and_is_then_removed(aut
         await trio.sleep(2)
         with pytest.raises(AuthenticationFailed):
             await principal_name(holder)
+        late = await owner.ask(
+            RenewDelegationTokenRequest(hmac=token.hmac), RenewDelegationTokenResponse
+        )
+        assert late.error_code == ErrorCode.DELEGATION_TOKEN_EXPIRED
         for count in (1, 0):
-            listed = await owner.ask(
-                DescribeDelegationTokenRequest(owners=None), DescribeDelegationTokenResponse
-            )
-            assert len(listed.tokens) == count
+            assert await count_tokens(owner) == count
             await trio.sleep(4)
+
+
+@pytest.mark.parametrize(
+    ("user", "error", "tokens_left"),
+    [
+        pytest.param("bob", ErrorCode.NONE, 0, id="owner"),
+        pytest.param("alice", ErrorCode.NONE, 0, id="renewer"),
+        pytest.param("carol", ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH, 1, id="stranger"),
+    ],
+)
+async def test_a_negative_expiry_period_from_its_owner_or_a_renewer_removes_a_delegation_token(
+    autojump_clock, user, error, tokens_left
+):
+    renewers = [CreatableRenewers(principal_type="User", principal_name="alice")]
+    async with running("SASL_PLAINTEXT") as rig:
+        owner = await rig.open(login("PLAIN", "bob"))
+        token = await owner.ask(
+            CreateDelegationTokenRequest(renewers=renewers), CreateDelegationTokenResponse
+        )
+        sender = await rig.open(login("OAUTHBEARER", user))
+        expired = await sender.ask(
+            ExpireDelegationTokenRequest(hmac=token.hmac, expiry_time_period_ms=-1),
+            ExpireDelegationTokenResponse,
+        )
+        assert (expired.error_code, await count_tokens(owner)) == (error, tokens_left)
 
 
 @pytest.mark.parametrize("snapshot_bytes", ["1", "1000000"])

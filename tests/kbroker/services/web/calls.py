@@ -10,8 +10,8 @@ from kbroker.services.registry.formats.parsed import Variant
 from kbroker.services.registry.schema import Schema
 
 
-def decoded(text):
-    return Decoded(text, 1, Variant(), source_of(Schema("JSON", "{}"), None))
+def decoded(text, schema_type="JSON"):
+    return Decoded(text, 1, Variant(), source_of(Schema(schema_type, "{}"), None))
 
 
 async def open_numeric(host, port):

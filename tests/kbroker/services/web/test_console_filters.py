@@ -256,6 +256,24 @@ async def check(record, *conditions, decoder=None):
     return next(iter(selector.count_uncompared([])), is_match)
 
 
+@pytest.mark.parametrize(
+    ("schema_type", "number", "expected"),
+    [
+        pytest.param("AVRO", "19.989999771118164", True, id="float"),
+        pytest.param("AVRO", "19.9899999", False, id="double that rounds to the float"),
+        pytest.param("AVRO", "1.5e+300", False, id="double above any float"),
+        pytest.param("AVRO", "-1.5e+300", False, id="double below any float"),
+        pytest.param("JSON", "19.989999771118164", False, id="not Avro"),
+    ],
+)
+async def test_only_an_avro_float_is_found_by_its_shortest_spelling(schema_type, number, expected):
+    async def decoder(_content, _header):
+        return decoded(f'{{"price": {number}}}', schema_type)
+
+    assert await check((None, ID), ("price", "equals", "19.99"), decoder=decoder) is expected
+    assert await matches(Selector(decoder, Search("19.99")), (None, ID)) is expected
+
+
 def cell(field):
     """Return the text that format.js and the browser make of a field in the table."""
     if field is None:
