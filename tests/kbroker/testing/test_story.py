@@ -13,13 +13,15 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from kbroker.common.inputs import UserError
-from kbroker.compat.kit import waiting
+from kbroker.compat.kit import request_for, waiting
+from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.harness.control import journal
 from kbroker.harness.control.kept import archive, story, timeline
 from kbroker.harness.control.kept.steps import Action, Step
 from kbroker.harness.control.kept.timeline import fold
 from kbroker.testing import ControlError, broker
+from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from tests.kbroker.harness.control.clients import ask
@@ -108,15 +110,18 @@ def test_a_write_whose_response_was_lost_is_shown_as_stored(fail):
 
 
 def test_an_idempotent_retry_is_marked_and_numbers_are_shown_as_in_the_console(fail):
-    with broker(["t:1"]) as kafka:
+    with broker(["t:1", "u:1"]) as kafka:
         kafka.faults.add(api="Produce", disconnect="after", count=1)
         producer = Producer(kafka.client_settings() | {"enable.idempotence": True})
         producer.produce("t", (-7).to_bytes(8, signed=True), b"text")
         assert producer.flush(TIMEOUT_S) == 0
+        for topic in "tu":  # neither the next offset nor the same one elsewhere is a retry
+            producer.produce(topic, b"new")
+            assert producer.flush(TIMEOUT_S) == 0
         del producer
         text, rows = fail(kafka)
-    first, retry = (each for each in rows if each.kind == "write")
-    assert ["idempotent retry" in each.text for each in (first, retry)] == [False, True]
+    first, *_ = writes = [each for each in rows if each.kind == "write"]
+    assert ["idempotent retry" in each.text for each in writes] == [False, True, False, False]
     assert first.samples == ["0: key text, value -7 (ff ff ff ff ff ff ff f9)"]
     assert first.samples[0][2:] in text
 
@@ -182,6 +187,19 @@ def test_fetches_claim_no_markers_no_deleted_records_and_no_dropped_start(fail, 
         "fetched from t-0 (the records are no longer in the log)",
         "was fetching with read_uncommitted: t-0 at 1",
         "fetched from t-0: offsets 1 to 2, where the log has 1 record",
+    ]
+
+
+def test_a_write_to_a_deleted_topic_is_not_shown_with_the_records_of_a_new_one(fail):
+    with broker(["t:1"], settings=SMALL, in_process=True) as kafka:
+        ask(kafka, request_for.produce("t", batch(b"old")), 12)
+        ask(kafka, DeleteTopicsRequest(topic_names=["t"], timeout_ms=TIMEOUT_S * 1000), 5)
+        ask(kafka, request_for.create_topic("t"), 7)
+        ask(kafka, request_for.produce("t", batch(b"new")), 12)
+        _, rows = fail(kafka)
+    assert [(each.text, each.samples) for each in rows if each.kind == "write"] == [
+        ("wrote to t-0 (the records are no longer in the log)", []),
+        ("wrote to t-0: 1 record at offset 0", ["0: key k, value new"]),
     ]
 
 

@@ -7,6 +7,7 @@ from kbroker.broker.apis import APIS
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.broker.server.connection import Connection
 from kbroker.broker.server.dispatch import Dispatcher
+from kbroker.common.security.principal import ANONYMOUS
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.frames import next_frame
 from kbroker.wire import codec
@@ -51,9 +52,11 @@ class Leader(DataPath):
         self.dispatcher = Dispatcher(APIS, REQUEST_BYTES_MAX, self.services)
         self.shared = new_shared(self.dispatcher, nursery)
 
-    def connect(self, version=VERSION):
+    def connect(self, version=VERSION, principal=ANONYMOUS):
         near, far = link()
-        return Client(MemoryStream(near), Connection(far, connection(), self.shared), version)
+        info = connection()
+        info.principal = principal
+        return Client(MemoryStream(near), Connection(far, info, self.shared), version)
 
 
 def write(*indexes, acks=-1, topic="t"):

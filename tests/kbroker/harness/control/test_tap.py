@@ -11,6 +11,7 @@ from kbroker.broker.apis import APIS
 from kbroker.broker.requests.fetch_reader import FetchReader
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.client.connection import NODE_CLIENT_ID
+from kbroker.common.security.principal import CONTROL
 from kbroker.compat.kit.frames import request_frame, sized
 from kbroker.harness.control.agent.tap import Tap
 from kbroker.harness.control.journal import ITEMS_MAX, body_of
@@ -140,6 +141,29 @@ async def test_an_entry_shows_a_fetch_as_it_was_before_a_rule_changed_it(leader)
     await leader.connect().send(poll(max_bytes=1000))
     (entry,) = leader.entries()
     assert (entry["faults"], entry["body"]["max_bytes"]) == ([1], 1000)
+
+
+async def test_the_hubs_own_request_is_served_despite_faults_and_is_not_in_the_journal(leader):
+    effect = Effect(error="NOT_ENOUGH_REPLICAS")
+    leader.tap.rules = {1: FaultRule(REQUEST, Filter("Produce"), effect)}
+    hub = leader.connect(principal=CONTROL)
+    await hub.send(write(acks=1))
+    assert await hub.produced() == [(ErrorCode.NONE, 0)]
+    assert leader.entries() == []
+
+
+@pytest.mark.parametrize("is_internal_rule", [False, True])
+async def test_another_nodes_request_is_hit_only_by_an_internal_rule_and_is_not_in_the_journal(
+    leader, is_internal_rule
+):
+    effect = Effect(error="NOT_ENOUGH_REPLICAS")
+    leader.tap.rules = {1: FaultRule(REQUEST, Filter("Produce"), effect, is_internal_rule)}
+    leader.tap.is_refusing = True  # only clients are refused
+    node = leader.connect()
+    await node.stream.send_all(sized(request_frame(write(acks=1), VERSION, 1, NODE_CLIENT_ID)))
+    expected = (ErrorCode.NOT_ENOUGH_REPLICAS, -1) if is_internal_rule else (ErrorCode.NONE, 0)
+    assert await node.produced() == [expected]
+    assert leader.entries() == []
 
 
 async def test_a_rule_does_not_hit_a_request_that_is_already_waiting(leader):
