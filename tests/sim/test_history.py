@@ -101,9 +101,21 @@ def test_the_successor_of_an_emptied_leader_loses_the_records_from_where_it_dive
 def test_a_short_replica_may_lead_only_if_it_ends_in_the_gap_at_its_leaders_end(end_offset):
     history, successor, _ = with_two_records()
     history.end_gaps.add(range(1, 2))
+    history.has_lost = False
     with nullcontext() if end_offset else pytest.raises(Violation, match="2 were committed"):
         elect(history, successor, end_offset)
     assert history.end_offset == (1 if end_offset else 2)
+    assert not history.has_lost
+
+
+@pytest.mark.parametrize("cause", ["compaction", "a fault", "the log start", None])
+def test_a_follower_in_a_gap_at_its_leaders_end_has_caught_up_only_if_the_gap_has_a_cause(cause):
+    history, _, _ = with_two_records()
+    history.is_compacted = cause == "compaction"
+    history.ever_destroyed = {Record(2, 1, None, None, 0)} if cause == "a fault" else set()
+    history.start_offset = 5 if cause == "the log start" else 0
+    history.note_end_gap(range(2, 5))
+    assert history.past_gap(2) == (5 if cause else 2)
 
 
 def test_a_gap_at_a_leaders_end_excuses_nothing_once_a_record_in_it_is_committed():

@@ -19,6 +19,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import trio
 
+from kbroker.broker.coordinators.group.records import GroupRemoved, OffsetRemoved
+from kbroker.broker.coordinators.group.shard import GroupShard
+from kbroker.broker.handlers import list_offsets, old_fetch
 from kbroker.broker.log_dirs.maintenance import Maintenance
 from kbroker.broker.partitions.partition import Partition
 from kbroker.storage.log.unified_log import Log
@@ -371,6 +374,45 @@ def test_an_expiry_or_a_change_that_has_no_effect_is_a_violation(
     assert what in str(failure(storm))
 
 
+async def convert_nothing(*_):
+    await trio.lowlevel.checkpoint()
+    return b""
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "broken", "what"),
+    [
+        (list_offsets, "offset_of_max_timestamp", lambda *_: None, "finds no highest timestamp"),
+        (old_fetch, "_messages", convert_nothing, "does not get its record"),
+    ],
+    ids=["the highest timestamp", "a fetch in an old format"],
+)
+def test_an_empty_response_about_committed_records_is_a_violation(
+    owner, name, broken, what, monkeypatch
+):
+    monkeypatch.setattr(owner, name, broken)
+    faults = (Fault(60.0, "reset", 0.0),)
+    storm = RecordStorm(1, faults, clients=(), features=(OPERATOR,), release="3.9")
+    assert what in str(failure(storm))
+
+
+@pytest.mark.slow
+def test_a_deleted_offset_that_stays_under_the_same_coordinator_is_a_violation(monkeypatch):
+    """Among five nodes, the coordinator lacks a replica of the other partition of offsets."""
+    monkeypatch.setattr(GroupShard, "replay", ignoring_deletions(GroupShard.replay))
+    faults = (Fault(20.0, "reset", 0.0),)
+    storm = RecordStorm(1, faults, 5, clients=(), features=(OPERATOR,), release="3.9")
+    assert "and None was acknowledged" in str(failure(storm))
+
+
+def ignoring_deletions(replay):
+    def broken(shard, record, *rest):
+        if not isinstance(record, OffsetRemoved | GroupRemoved):
+            replay(shard, record, *rest)
+
+    return broken
+
+
 @pytest.mark.slow
 def test_faults_aimed_at_pending_writes_violate_no_invariant() -> None:
     assert failure(AimedStorm(34)) is None
@@ -521,6 +563,15 @@ def test_the_model_raises_a_violation_for_contradictory_observations(
         getattr(model, name)(*arguments)
     with pytest.raises(Violation, match=what):
         getattr(model, last[0])(*last[1:])
+
+
+@pytest.mark.parametrize(("second", "compared"), [("m", 0), ("n", 1)])
+def test_owners_count_as_compared_only_between_two_members(second, compared):
+    counts = Counter()
+    model = Model(str, counts)
+    model.joined("g", 1, "m", {T: 0}, {})
+    model.joined("g", 1, second, {("t", 1): 0}, {})
+    assert counts["a generation has one owner for each partition", ""] == compared
 
 
 def test_the_model_accepts_observations_that_kafka_allows() -> None:

@@ -157,8 +157,7 @@ class Elections:
                 f"{partition.log_end_offset}, and {history.end_offset} were committed"
             )
         stored_to = max(replica.files.batches_end_offset, partition.log_start_offset)
-        if gap := range(stored_to, partition.log_end_offset):
-            history.end_gaps.add(gap)
+        history.note_end_gap(range(stored_to, partition.log_end_offset))
         history.count("a leader has all committed records", bool(history.needed))
         lacking = history.lacking(replica)
         if unexplained := lacking - replica.destroyed.keys() - history.gaps:
@@ -179,6 +178,7 @@ class Elections:
             kept_end_offset = min([end_offset, *self._diverging_offsets(replica)])
         is_short = kept_end_offset < history.end_offset
         if is_short and history.past_gap(kept_end_offset) >= history.end_offset:
+            # Any record in the gap has counted as lost since an earlier leader lacked it.
             history.allow(Limit.END_GAP, epoch)
             history.rewind(epoch, kept_end_offset)
             return
@@ -209,6 +209,7 @@ class Elections:
             raise Violation(f"{what}. Only {failed} of its replicas have crashed or lost records")
         if is_short:
             history.allow(Limit.LAST_ELIGIBLE, epoch)
+            history.has_lost = True
             history.rewind(epoch, kept_end_offset)
 
     def _diverging_offsets(self, replica: Replica) -> list[int]:

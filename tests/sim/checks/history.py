@@ -96,14 +96,41 @@ class History:
         """
         return max((gap.stop for gap in self.end_gaps if offset in gap), default=offset)
 
+    def note_end_gap(self, gap: range) -> None:
+        """Note the offsets behind a leader's last batch, unless nothing explains their lack.
+
+        Only compaction, a fault or a higher log start leaves offsets without a batch. A follower
+        that ends in any other gap counts as behind.
+        """
+        if gap and (self.is_compacted or self.ever_destroyed or gap.stop <= self.start_offset):
+            self.end_gaps.add(gap)
+
     def owed_by(self, host: str) -> set[Record]:
         """Return the committed records that a node must not skip when it serves a reader.
 
         A follower serves readers too, and keeps the gaps that faults have left in its own log.
         """
-        (replica,) = (each for each in self.replicas.values() if each.node.name == host)
+        replica = self._replica_of(host)
         kept_gaps = {record for record, cause in replica.destroyed.items() if cause in LASTING}
         return self.needed - self.gaps - kept_gaps - replica.below_start
+
+    def serves_latest_time(self, host: str) -> bool:
+        """Return whether a search for the highest timestamp must find a record on a node.
+
+        As in Apache Kafka, it finds none if the batch with that timestamp is not committed yet, or
+        if compaction or damage has taken its records.
+        """
+        replica, known = self._replica_of(host), self.ever_committed | self.ever_destroyed
+        partition = replica.partition
+        if not known or partition is None or partition.high_watermark < partition.log_end_offset:
+            return False
+        latest_ms = max(each.timestamp for each in known)
+        latest = {each for each in known if each.timestamp == latest_ms}
+        return latest <= self.owed_by(host) & replica.files.records
+
+    def _replica_of(self, host: str) -> Replica:
+        (replica,) = (each for each in self.replicas.values() if each.node.name == host)
+        return replica
 
     @property
     def members(self) -> list[Replica]:
@@ -220,8 +247,7 @@ class History:
         return replica.node.clock.latest_ms(since_s) - newest_ms
 
     def rewind(self, epoch: int, end_offset: int) -> None:
-        """Forget the committed records that the leader of `epoch` has lost with its end."""
-        self.has_lost = True
+        """Forget the committed offsets that lie behind the end of the leader of `epoch`."""
         self.rewinds.append((epoch, end_offset))
         self.end_gaps.clear()
         self.end_offset, self.start_offset = end_offset, min(self.start_offset, end_offset)

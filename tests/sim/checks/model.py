@@ -177,7 +177,10 @@ class Model:
         request.
         """
         self.remark(f"joined: {group} {generation} {member} {positions}")
-        has_others = any(key[:2] == (group, generation) for key in self._owners)
+        has_others = any(
+            key[:2] == (group, generation) and owner != member
+            for key, owner in self._owners.items()
+        )
         for where, offset in positions.items():
             self.count("a group resumes at its committed offset", times=least.get(where, 0) > 0)
             self.count("a generation has one owner for each partition", times=has_others)

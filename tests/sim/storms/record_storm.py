@@ -254,9 +254,10 @@ class RecordStorm(Storm):
                 watchers.cancel_scope.cancel()
         except* (Violation, ClientError):
             replicas.look()
-            if not replicas.has_lost:
+            if not (replicas.has_lost or any(x.rewinds for x in replicas.histories.values())):
                 raise
-            # These clients cannot go on after a loss. Those of `long_storm` do.
+            # These clients cannot go on after a loss, or after the high watermark has gone back.
+            # Those of `long_storm` do.
             model.count("limit: a loss within the limits ends the run")
 
     async def _serve_clients(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
+from kbroker.broker.coordinators.runtime.finder import partition_for
 from kbroker.client.admin.groups import committed_offsets, describe_group, find_group, list_groups
 from kbroker.client.group_member import joined
 from kbroker.client.records.reading import BEGINNING
@@ -37,8 +38,10 @@ class Groups:
         self._replicas = replicas
         self._numbers = count(1)
         self._offset = Fact(context.model, f"the offset of the group {GROUP}", None)
-        # As 3.9, the leader epochs of the coordinator and the possible offsets, at each deletion.
-        self._deleted: list[tuple[dict[int, int], list[object]]] = []
+        partitions = int(context.cluster.node(1).settings["offsets.topic.num.partitions"])
+        self._stored_in = (CONSUMER_OFFSETS, partition_for(GROUP, partitions))
+        # As 3.9, the leader epoch of the coordinator and the possible offsets, at each deletion.
+        self._deleted: list[tuple[int, list[object]]] = []
         self.actions = {
             "resets a group's offset": self._reset,
             "deletes a group's offset": self._delete_offset,
@@ -58,9 +61,8 @@ class Groups:
         async with context.coordinator(GROUP) as coordinator:
             if offset is None and "group.version" not in context.release.features:
                 (node,) = (each for each in context.cluster.nodes if each.name == coordinator.host)
-                own = (each for each in node.partitions if each.topic == CONSUMER_OFFSETS)
-                epochs = {each.index: each.leader_epoch for each in own}
-                self._deleted.append((epochs, self._offset.possible))
+                epochs = {(each.topic, each.index): each.leader_epoch for each in node.partitions}
+                self._deleted.append((epochs.get(self._stored_in, -1), self._offset.possible))
             response = demand(coordinator, request, version)
             await self._offset.change(offset, OffsetChange(GROUP, offset), response)
         if offset is not None:
@@ -71,10 +73,9 @@ class Groups:
 
         Kafka's old coordinator acknowledges a deletion before it is committed.
         """
-        histories = (x for x in self._replicas.histories.values() if x.where[0] == CONSUMER_OFFSETS)
-        latest = {each.where[1]: each.elections.epoch for each in histories}
-        for epochs, offsets in self._deleted:
-            for offset in offsets if epochs != latest else ():
+        latest = {each.where: each.elections.epoch for each in self._replicas.histories.values()}
+        for epoch, offsets in self._deleted:
+            for offset in offsets if epoch != latest.get(self._stored_in) else ():
                 self._offset.doubt(offset)
 
     async def _reset(self) -> None:
@@ -118,7 +119,10 @@ class Groups:
                 group = await describe_group(client, listing)
                 owned = [where for member in group.members for where in set(member.partitions)]
                 if group.state == "Stable" and group.type.lower() != "share":
-                    self._context.model.count("a stable group has one owner for each partition")
+                    owners = sum(bool(member.partitions) for member in group.members)
+                    self._context.model.count(
+                        "a stable group has one owner for each partition", times=owners > 1
+                    )
                     if len(owned) > len(set(owned)):
                         raise Violation(f"a partition has two owners in {group}")
 

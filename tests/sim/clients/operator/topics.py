@@ -194,13 +194,20 @@ class Topics:
             raise Violation(f"the search for the time of {wanted} finds offset {offset}")
 
     async def _look_up_latest_time(self) -> None:
-        """Check that no committed record is later than the leader's highest timestamp."""
+        """Check that the leader finds a highest timestamp, and no committed record is later."""
         history = self._replicas.history_of((TOPIC, 0))
         needed = set(history.needed)
         async with self._context.leader((TOPIC, 0)) as leader:
+            self._replicas.look()
+            before = history.checked
             response = await demand(leader, request_for.list_offset(TOPIC, MAX_TIMESTAMP), 7)
         self._replicas.look()
-        found = response.topics[0].partitions[0]  # a deposed leader, or one with a gap, finds none
+        found = response.topics[0].partitions[0]
+        # Only if no replica has changed meanwhile does the model know what the leader has searched.
+        must_find = history.checked is before and history.serves_latest_time(leader.host)
+        history.count("a search finds the highest timestamp", must_find)
+        if must_find and found.offset < 0:
+            raise Violation(f"{leader.host} finds no highest timestamp in {history.name}")
         for record in needed & history.owed_by(leader.host) if found.offset >= 0 else ():
             if record.timestamp > found.timestamp and record.epoch <= found.leader_epoch:
                 raise Violation(f"the highest timestamp is {found.timestamp}, in spite of {record}")
@@ -218,13 +225,23 @@ class Topics:
         known = {
             (x.offset, x.key, x.value) for x in history.ever_committed | history.ever_destroyed
         }
-        if (offset, sent.key, sent.value) not in known:
+        written = offset, sent.key, sent.value
+        if written not in known:
             raise Violation(f"{history.name} has acknowledged {offset}, which is not committed")
-        served = response.responses[0].partitions[0].records or memoryview(b"")
-        for header, view in any_format.batches(served, check_crc=True, partial_tail=True):
+        result, served = response.responses[0].partitions[0], set()
+        fetched = result.records or memoryview(b"")
+        for header, view in any_format.batches(fetched, check_crc=True, partial_tail=True):
             for each in any_format.records(view, header):
                 if header.magic != 1 or (each.offset, each.key, each.value) not in known:
                     raise Violation(f"an old client gets {each} in format {header.magic}")
+                served.add(each.offset)
+        # A leader that was elected again meanwhile may have a lower high watermark.
+        is_owed = offset < result.high_watermark and any(
+            (x.offset, x.key, x.value) == written for x in history.owed_by(leader.host)
+        )
+        history.count("an old client reads the record that it wrote", is_owed)
+        if is_owed and offset not in served:
+            raise Violation(f"an old client of {history.name} does not get its record at {offset}")
 
     async def contradiction(self, client: Cluster, node: Node) -> str:
         """Describe what a broker says wrongly of the topics, or return "". Raises ClientError."""
