@@ -56,6 +56,7 @@ OF_FEATURES = expected(
     "idle offsets, producers and transactional ids expire",
     "a live group keeps its offsets",
     "a broker reports the operator's changes",
+    "a search finds the highest timestamp",
     "operator: adds a partition",
     "operator: changes a topic's config",
     "operator: describes all groups",

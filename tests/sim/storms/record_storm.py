@@ -137,6 +137,8 @@ class RecordStorm(Storm):
         wanted = audit.OF_FEATURES
         if "group.version" in RELEASES[self.release].features:
             wanted |= audit.expected("operator: converts a group's protocol")
+        if self.release == "3.9":
+            wanted |= audit.expected("an old client reads the record that it wrote")
         if self.nodes > 1:
             wanted |= audit.OF_REPLICATED_FEATURES
             voters = replace(self, features=(MISTAKES,)).voters
