@@ -17,7 +17,7 @@ from tests.kbroker.broker.handlers.data_path import partition_state
 from .checks.history import History
 from .checks.losses import Cause, check_warned, destroy, note_start
 from .checks.model import Model, Violation
-from .checks.stored import Record
+from .checks.stored import ABORT_KEY, Record
 from .simulator.cluster import SimCluster
 from .simulator.disk import SimDisk
 from .simulator.world import World
@@ -164,7 +164,60 @@ def test_a_follower_may_stay_diverged_only_where_compaction_hid_an_epoch_from_it
     with nullcontext() if is_allowed else pytest.raises(Violation, match="another batch at 2"):
         history._compare(deposed, high_watermark=4)
     assert history.has_lost == is_allowed
-    assert history.needed & {old, other} == ({other} if is_allowed else {old, other})
+    assert {old, other} <= history.needed
+    if is_allowed:
+        compact(history, deposed, old)
+        assert history.needed & {old, other} == {other}
+
+
+OLD = Record(0, 0, b"a", b"old", 0)
+NEW = Record(1, 0, b"a", b"new", 0)
+IN_TRANSACTION = replace(NEW, transaction_of=7)
+COMMIT_MARKER = Record(2, 0, b"\0\0\0\1", b"", 0, transaction_of=7, is_marker=True)
+ABORT_MARKER = replace(COMMIT_MARKER, key=ABORT_KEY)
+# What a follower has in its leader's gap, its high watermark, and whether OLD is superseded
+IN_THE_GAP = {
+    "a newer value": ({NEW}, 4, True),
+    "a tombstone": ({replace(NEW, value=None)}, 4, True),
+    "a committed transaction": ({IN_TRANSACTION, COMMIT_MARKER}, 4, True),
+    "nothing": (set(), 4, False),
+    "another key": ({replace(NEW, key=b"b")}, 4, False),
+    "a value above its high watermark": ({NEW}, 1, False),
+    "an open transaction": ({IN_TRANSACTION}, 4, False),
+    "an aborted transaction": ({IN_TRANSACTION, ABORT_MARKER}, 4, False),
+    "a marker above its high watermark": ({IN_TRANSACTION, COMMIT_MARKER}, 2, False),
+}
+
+
+@pytest.mark.parametrize("case", IN_THE_GAP)
+def test_a_record_that_the_leader_lost_before_the_commit_supersedes_only_where_it_is_stored(case):
+    records, high_watermark, is_superseded = IN_THE_GAP[case]
+    history = lose_record(1, [TWO, COMMIT], failed=1)
+    history.is_compacted, history.end_offset = True, 0
+    history.rewinds.clear()
+    _, leader, follower = history.replicas.values()
+    leader.files.records = {OLD, Record(3, 0, b"c", b"last", 0)}
+    history.commit(leader, end_offset=4)
+    follower.files.records = leader.files.records | records
+    history._compare(leader, high_watermark=4)
+    history._compare(follower, high_watermark)
+
+    with pytest.raises(Violation, match="node2 has removed 1 records from 0"):
+        compact(history, leader, OLD)
+    with nullcontext() if is_superseded else pytest.raises(Violation, match="node3 has removed"):
+        compact(history, follower, OLD)
+
+
+def compact(history, replica, record):
+    """Let the check find that a replica of a compacted topic has removed a record."""
+
+    def read():
+        replica.files.records = replica.files.records - {record}
+        return {record}
+
+    history.model.configs.request("t", {"cleanup.policy": "compact"})
+    replica.files.read, replica.is_discarded = read, False
+    history._check_removals(replica)
 
 
 def with_two_records():

@@ -21,7 +21,7 @@ from .configs import GRACE_S
 from .elections import Elections
 from .losses import LASTING, Cause, Limit, Replica, check_warned, destroy, serves, span
 from .model import Violation
-from .read_committed import markers_of, misread, skipped
+from .read_committed import markers_of, misread, obsolete_in, skipped
 from .stored import Files, Records
 
 if TYPE_CHECKING:
@@ -213,6 +213,10 @@ class History:
         self._release_obsolete(replica.node)
         if self._may_compact(replica.node):
             self.needed -= {each for each in gone if self._is_past_its_horizon(replica, each)}
+            if gone & self.needed:
+                # As in Apache Kafka, a cleaner judges by its own log below its high watermark.
+                # That may have records which the leader lacked when it committed their offsets.
+                self.needed -= gone & obsolete_in((files.records | gone) & replica.compared)
         if gone:
             self.count("a committed record is removed only for a reason", len(gone))
         if (lost := (gone & self.needed) - replica.below_start) and not replica.is_discarded:
@@ -370,16 +374,11 @@ class History:
             if committed is record:
                 replica.epochs.add(record)
             elif self.elections.hides_divergence(replica, record, committed):
-                self._keep_untruncated(replica, record)
+                self.allow(Limit.LATE_EPOCH_START, replica)
+                self.has_lost = True
+                self._untruncated.add(record)
             else:
                 raise Violation(f"{replica} has another batch at {record.offset} of {self.name}")
-
-    def _keep_untruncated(self, replica: Replica, record: Record) -> None:
-        """Accept a deposed leader's record, which supersedes the older ones of its key."""
-        self.allow(Limit.LATE_EPOCH_START, replica)
-        self.has_lost = True
-        self._untruncated.add(record)
-        self.needed -= {x for x in self.needed if x.key == record.key and x.offset < record.offset}
 
     def _check_epochs(self, replica: Replica, partition: Partition) -> None:
         epochs = partition.log.epochs

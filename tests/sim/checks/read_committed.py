@@ -22,6 +22,16 @@ def markers_of(log: Iterable[Record]) -> dict[Record, Record]:
     return markers
 
 
+def obsolete_in(log: set[Record]) -> set[Record]:
+    """Return the aborted and the superseded records of a log. Open transactions take no part."""
+    markers = markers_of(log)
+    aborted = {each for each, marker in markers.items() if marker.is_abort}
+    plain = {each for each in log if each.transaction_of is None and not each.is_corrupt}
+    decided = plain | markers.keys()
+    latest = {each.key: each for each in sorted(decided - aborted, key=lambda each: each.offset)}
+    return decided - set(latest.values())
+
+
 def skipped(fetched: Iterable[Record], aborted: Iterable[tuple[int, int]]) -> set[Record]:
     """Return the records that a consumer drops, by the rules of Java's CompletedFetch.
 
