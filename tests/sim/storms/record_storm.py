@@ -71,7 +71,9 @@ SMALL_SEGMENTS = {"internal.segment.bytes": "3000"}
 REPLICAS = 3  # of each partition, where there are so many nodes
 VOTERS = 3  # at most, of a dynamic quorum
 CALM_S = 200.0  # in which all clients finish what they have begun: sessions end in 45 s
-SILENT_SEEDS = 41  # one seed in this many checks idle traffic, which takes long
+# One seed in this many checks idle traffic, which takes long. Half of those draw age and skip
+# that, so a much higher number would leave some sets of AUDITED_SEEDS without the check.
+SILENT_SEEDS = 7
 SETTLE_S = 60.0
 SILENCE_S = 60.0
 IDLE_TURNS_A_S_MAX = 60
