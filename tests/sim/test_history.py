@@ -7,18 +7,22 @@ from dataclasses import replace
 from random import Random
 
 import pytest
+import trio
+from trio.testing import wait_all_tasks_blocked
 
 from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.partitions.partition import Partition
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.log_config import LogConfig
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, new_directory
-from tests.kbroker.broker.handlers.data_path import partition_state
+from tests.kbroker.broker.handlers.data_path import batch, partition_state
 
 from .checks.history import History
 from .checks.losses import Cause, check_warned, destroy, note_start
 from .checks.model import Model, Violation
+from .checks.replicas import Replicas
 from .checks.stored import ABORT_KEY, Record
-from .simulator.cluster import SimCluster
+from .simulator.cluster import Node, SimCluster
 from .simulator.disk import SimDisk
 from .simulator.world import World
 
@@ -208,6 +212,34 @@ def test_a_record_that_the_leader_lost_before_the_commit_supersedes_only_where_i
         compact(history, follower, OLD)
 
 
+def test_a_commit_counts_though_its_leader_resigns_before_the_next_look(monkeypatch):
+    cluster = SimCluster(World(1), 3, lambda _: {})
+    state = partition_state(3, (1, 2, 3))
+    partitions = {node.id: empty_partition(node, state, LogConfig()) for node in cluster.nodes}
+    monkeypatch.setattr(Node, "partitions", property(lambda node: [partitions[node.id]]))
+    replicas = Replicas(cluster)
+
+    async def commit_and_resign():
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(replicas.watch)
+            await wait_all_tasks_blocked()
+            partitions[3].append(batch(b"v"), NOW_MS, Origin.CLIENT)
+            partitions[3].advance_high_watermark(1)
+            for each in partitions.values():
+                each.apply(replace(state, leader=1, leader_epoch=state.leader_epoch + 1))
+            nursery.cancel_scope.cancel()
+
+    trio.run(commit_and_resign)
+    with pytest.raises(Violation, match="node1 leads t-0 in epoch 6 from 0, and 1 were committed"):
+        replicas.look()
+
+
+def empty_partition(node, state, config):
+    log = new_directory(SimDisk(Random(1))).open_log("t", 0, config, now_ms=NOW_MS)
+    store = LogStore([], node.clock)
+    return Partition("t", 0, bytes(16), log, state, node.id, 0, lambda _: None, store, Isrs())
+
+
 def compact(history, replica, record):
     """Let the check find that a replica of a compacted topic has removed a record."""
 
@@ -241,9 +273,7 @@ def lose_record(min_isr: int, steps: list[dict[str, list[int]] | None], failed: 
     """Take the steps, crash `failed` replicas, and elect node 1 with an empty log."""
     nodes = SimCluster(World(1), 3, lambda _: {}).nodes
     config, state = LogConfig(min_insync_replicas=min_isr), partition_state(1)
-    log = new_directory(SimDisk(Random(1))).open_log("t", 0, config, now_ms=NOW_MS)
-    store = LogStore([], nodes[0].clock)
-    partition = Partition("t", 0, bytes(16), log, state, 1, 0, lambda _: None, store, Isrs())
+    partition = empty_partition(nodes[0], state, config)
     history = History(partition, Model(print), has_elr=True)
     replicas = [history.replica_on(node) for node in nodes]
     for epoch, step in enumerate([*steps, {**ADDING, "isr": [1]}]):

@@ -48,7 +48,6 @@ class Elections:
     def __init__(self, history: History) -> None:
         self._history = history
         self._leaders: dict[int, Replica] = {}  # by epoch
-        self.last_leader: Partition | None = None
         self._eligible: dict[int, frozenset[int]] = {}  # the last known, by leader epoch
         # By the epoch of a compacted log's leader: the (offset, epoch) pairs that it has held.
         self._held: dict[int, list[tuple[int, int]]] = {}
@@ -144,8 +143,6 @@ class Elections:
         history.count("an epoch has one leader")
         for follower in history.replicas.values() if replica.lacks_marker else ():
             follower.lacks_marker = True
-        if epoch == max(self._leaders):
-            self.last_leader = partition
         if history.rewinds and epoch < history.rewinds[-1][0]:
             return
         history.commit(replica, min(partition.high_watermark, partition.log_end_offset))

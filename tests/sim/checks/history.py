@@ -169,8 +169,6 @@ class History:
             if partition.is_leader:
                 elections.check_leader(replica, partition)
                 self.needed -= replica.below_start  # its followers take over its log start
-            elif partition is elections.last_leader:  # it may have committed before it resigned
-                self.commit(replica, min(partition.high_watermark, partition.log_end_offset))
             self._check_start(replica, partition)
             replica.epochs.forget_from(partition.log_end_offset)  # also before it serves
         serving = [each for each in opened if serves(*each)]

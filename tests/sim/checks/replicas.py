@@ -1,8 +1,9 @@
 """Watch the replicas of a simulated cluster, and check each partition's `History`.
 
-The checks run periodically, before each disk call that can remove records, and before a new leader
-can be replaced. They take no virtual time and change nothing. After the faults end, every replica
-is in sync, and all have the same records, open transactions and last stable offset.
+The checks run periodically, before each disk call that can remove records, before a new leader can
+be replaced, and before a leader's epoch ends. They take no virtual time and change nothing. After
+the faults end, every replica is in sync, and all have the same records, open transactions and last
+stable offset.
 """
 
 from __future__ import annotations
@@ -14,8 +15,10 @@ from contextlib import contextmanager
 from itertools import count
 from typing import TYPE_CHECKING
 
+import pytest
 import trio
 
+from kbroker.broker.partitions.partition import Partition
 from tests.sim.simulator.cluster import Observer
 from tests.sim.simulator.jobs import at_work
 from tests.sim.simulator.process import current
@@ -31,8 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from contextlib import AbstractContextManager
 
-    from kbroker.broker.partitions.partition import Partition
-    from kbroker.controller.image.metadata_image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage
     from tests.sim.simulator.cluster import Node, SimCluster
 
     from .losses import Replica
@@ -74,11 +76,12 @@ class Replicas(Observer):
         for place in (*PLACES, *SNAPSHOT_PLACES):  # one that is never reached has a line too
             self._model.count(PREFIX + place, times=0)
         try:
-            for looks in count():
-                self.look()
-                for history in () if looks % LOOKS_PER_READ else self.histories.values():
-                    history.check_read_committed()
-                await trio.sleep(LOOK_S)
+            with self._checking_last_commits():
+                for looks in count():
+                    self.look()
+                    for history in () if looks % LOOKS_PER_READ else self.histories.values():
+                        history.check_read_committed()
+                    await trio.sleep(LOOK_S)
         finally:
             logger.removeHandler(handler)
             for node in self._cluster.nodes:
@@ -112,9 +115,7 @@ class Replicas(Observer):
             history.check_equal()
 
     def _look(self, only: History | None = None) -> None:
-        for node in self._cluster.nodes:
-            for partition in node.partitions:
-                self._attach(node, partition)
+        self._attach_all()
         image = self._image
         if image is not None and image.offset < self.metadata_offset:
             image = None  # the nodes that knew more have died
@@ -142,6 +143,26 @@ class Replicas(Observer):
                 if history and each.is_leader and not history.elections.knows(each.leader_epoch):
                     self._look(history)
 
+    @contextmanager
+    def _checking_last_commits(self) -> Iterator[None]:
+        """Check a partition just before its leader's epoch ends.
+
+        Nothing later shows what that leader has committed: its successor may begin with a lower
+        high watermark, and passes that on to it.
+        """
+        apply = Partition.apply
+
+        def check_and_apply(partition: Partition, state: PartitionImage) -> None:
+            if partition.is_leader and state.leader_epoch != partition.leader_epoch:
+                self._attach_all()  # the partition may be newer than the last look
+                if history := self.histories.get((partition.topic_id, partition.index)):
+                    self._look(history)
+            apply(partition, state)
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(Partition, "apply", check_and_apply)
+            yield
+
     def _check(self, key: Key, history: History, image: MetadataImage | None) -> None:
         for replica in history.replicas.values() if self.unregistered else ():
             if replica.node in self.unregistered:
@@ -163,6 +184,11 @@ class Replicas(Observer):
             ):
                 replica.partition = None  # now that its last high watermark is known
         history.elections.note_members()
+
+    def _attach_all(self) -> None:
+        for node in self._cluster.nodes:
+            for partition in node.partitions:
+                self._attach(node, partition)
 
     def _attach(self, node: Node, partition: Partition) -> None:
         key = partition.topic_id, partition.index
