@@ -15,6 +15,7 @@ from kbroker.broker.partitions.partition import Partition
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.log_config import LogConfig
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, new_directory
+from tests.kbroker.broker.cluster_image import directory_id
 from tests.kbroker.broker.handlers.data_path import batch, partition_state
 
 from .checks.history import History
@@ -99,6 +100,30 @@ def test_the_successor_of_an_emptied_leader_loses_the_records_from_where_it_dive
     successor.files.records = {first, second if epoch == second.epoch else replace(second, epoch=0)}
     elect(history, successor, end_offset=2)
     assert (history.end_offset, len(history.needed)) == (kept_to, kept_to)
+
+
+@pytest.mark.parametrize("returned", [None, directory_id(1), directory_id(2)])
+def test_an_emptied_replica_may_lead_only_if_its_assigned_directory_has_returned(returned):
+    history, emptied, other = with_two_records()
+    emptied.is_emptied = emptied.has_lost_end = True
+    emptied.returned_directory, other.files.end_offset = returned, 2
+    history.has_elr = False
+    history.elections.note_epoch_end(replace(partition_state(1, (1, 2), leader_epoch=8), isr=[1]))
+    history.state = history.state._replace(replicas=frozenset({1, 2}))
+    is_allowed = returned == directory_id(1)
+    with nullcontext() if is_allowed else pytest.raises(Violation, match="disk was replaced"):
+        elect(history, emptied, end_offset=0)
+    assert history.end_offset == (0 if is_allowed else 2)
+
+
+@pytest.mark.parametrize("isr", [[1], [1, 2]], ids=["the last resort", "beside an intact one"])
+def test_the_election_of_a_short_replica_is_judged_by_the_isr_just_before_it(isr):
+    history, short, _ = with_two_records()
+    short.has_lost_end, history.has_elr = True, False
+    history.elections.note_epoch_end(replace(partition_state(1, (1, 2), leader_epoch=8), isr=isr))
+    with pytest.raises(Violation, match="node2 was eligible") if 2 in isr else nullcontext():
+        elect(history, short, end_offset=0)
+    assert history.end_offset == (2 if 2 in isr else 0)
 
 
 @pytest.mark.parametrize("end_offset", [0, 1])

@@ -291,6 +291,20 @@ KEPT = {
         features=(RANDOM_TURNS,),
         clients=(),
     ),
+    "the ISR shrank and a leader was elected between two looks of the model": RecordStorm(
+        601775263,
+        (
+            *(Fault(4.636, "cut", 7.574, 2), Fault(5.494, "power", 2.487, 1)),
+            Fault(5.386, "stop all", 0.289, 1),
+        ),
+        nodes=3,
+        release="3.9",
+        features=(COMPACTED_TRANSACTIONS, OPERATOR),
+        clients=("readers of followers", "more producers"),
+    ),
+    "a directory returned before a full controller had learned that it was left out": LongStorm(
+        107506232, nodes=4, features=(FULL_DISK, AGE, OPERATOR, MISTAKES), clients=()
+    ),
 }
 
 

@@ -3,7 +3,8 @@
 - An epoch has one leader. It has all committed records, and so has every member of the ISR or the
   ELR (KIP-966), unless a fault has destroyed them there.
 - A replica that has lost its end does not lead while an intact one is eligible.
-- A replica on a replaced disk does not lead while another has kept its disk, or caught up.
+- A replica on a replaced disk does not lead while another has kept its disk, or caught up. A
+  directory that returns while the replica is still assigned to it does not count as replaced.
 - A replica that was damaged after a clean stop loses its eligibility. It fetches a lost end again
   before it joins the ISR, and keeps a gap.
 - Damage to one partition costs no other partition an eligible replica.
@@ -35,6 +36,11 @@ class State(NamedTuple):
     isr: frozenset[int]
     elr: frozenset[int]
 
+    @classmethod
+    def of(cls, image: PartitionImage) -> State:
+        members = map(frozenset, (image.replicas, image.isr, image.elr))
+        return cls(image.partition_epoch, image.leader_epoch, image.leader, *members)
+
     @property
     def eligible(self) -> frozenset[int]:
         # As in Apache Kafka, the ELR may keep a broker whose replica a reassignment has deleted.
@@ -49,6 +55,7 @@ class Elections:
         self._history = history
         self._leaders: dict[int, Replica] = {}  # by epoch
         self._eligible: dict[int, frozenset[int]] = {}  # the last known, by leader epoch
+        self._directories: dict[int, dict[int, bytes]] = {}  # of the nodes, at each epoch's end
         # By the epoch of a compacted log's leader: the (offset, epoch) pairs that it has held.
         self._held: dict[int, list[tuple[int, int]]] = {}
         self._judged_epoch = -1  # of the last election that was checked
@@ -79,10 +86,7 @@ class Elections:
         old = history.state
         if old is not None and image.partition_epoch <= old.partition_epoch:
             return
-        members = map(frozenset, (image.replicas, image.isr, image.elr))
-        new = history.state = State(
-            image.partition_epoch, image.leader_epoch, image.leader, *members
-        )
+        new = history.state = State.of(image)
         self._eligible[new.leader_epoch] = new.eligible
         self.copies = max(self.copies, len(new.eligible))
         is_next = old is not None and new.partition_epoch == old.partition_epoch + 1
@@ -103,6 +107,12 @@ class Elections:
                         f"damage to another partition has cost node{node_id} its eligibility "
                         f"for {history.name}"
                     )
+
+    def note_epoch_end(self, image: PartitionImage) -> None:
+        """Take the state from which the next leader is elected, which a look may miss."""
+        epoch = image.leader_epoch
+        self._eligible[epoch] = State.of(image).eligible
+        self._directories[epoch] = dict(zip(image.replicas, image.directories, strict=True))
 
     def note_ready(self, replica: Replica) -> None:
         """Note that the replica's node has completed a start."""
@@ -189,7 +199,10 @@ class Elections:
         # The place of an emptied leader goes to a replica that may have left the ISR long ago.
         if is_short and not (replica.has_lost_end or self._replaces_emptied(epoch)):
             raise Violation(what)
-        if replica.is_emptied and history.state:
+        # Otherwise the controller cannot tell it from a replica that has lost only its own folder.
+        assigned = self._directories.get(epoch - 1, {}).get(replica.node.id)
+        is_replaced = assigned is None or assigned != replica.returned_directory
+        if replica.is_emptied and is_replaced and history.state:
             history.count("an emptied replica leads only if all others are emptied too")
             for node_id in history.state.replicas & history.replicas.keys():
                 other = history.replicas[node_id]

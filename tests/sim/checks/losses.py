@@ -79,6 +79,7 @@ class Replica:
         self.last_cause = Cause.POWER_LOSS  # of invalid bytes
         self.has_lost_end = False
         self.is_emptied = False  # its log directory is gone, and it has not caught up since
+        self.returned_directory: bytes | None = None  # the id of that directory, if it is back
         self.is_suspect = False  # it crashed or was damaged since it last joined the ISR
         self.is_bystander = False  # only other partitions of its node were damaged
         self.has_left_isr = False  # since its last loss

@@ -19,6 +19,12 @@ import pytest
 import trio
 
 from kbroker.broker.partitions.partition import Partition
+from kbroker.config.files.properties import parse_properties
+from kbroker.controller.image.replay import REPLAY
+from kbroker.controller.state.elections import NO_LEADER_CHANGE
+from kbroker.storage.checkpoint.checkpoint_files import META_PROPERTIES
+from kbroker.wire.records.partition_change_record import PartitionChangeRecord
+from kbroker.wire.uuids import parse_uuid
 from tests.sim.simulator.cluster import Observer
 from tests.sim.simulator.jobs import at_work
 from tests.sim.simulator.process import current
@@ -34,6 +40,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from contextlib import AbstractContextManager
 
+    from kbroker.controller.image.delta import ImageDelta
     from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage
     from tests.sim.simulator.cluster import Node, SimCluster
 
@@ -76,7 +83,7 @@ class Replicas(Observer):
         for place in (*PLACES, *SNAPSHOT_PLACES):  # one that is never reached has a line too
             self._model.count(PREFIX + place, times=0)
         try:
-            with self._checking_last_commits():
+            with self._checking_last_commits(), self._noting_epoch_ends():
                 for looks in count():
                     self.look()
                     for history in () if looks % LOOKS_PER_READ else self.histories.values():
@@ -161,6 +168,25 @@ class Replicas(Observer):
 
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(Partition, "apply", check_and_apply)
+            yield
+
+    @contextmanager
+    def _noting_epoch_ends(self) -> Iterator[None]:
+        """Note each partition's last committed state before its leader epoch changes."""
+        replay = REPLAY[PartitionChangeRecord.API_KEY]
+
+        def note_and_replay(
+            image: MetadataImage, record: PartitionChangeRecord, delta: ImageDelta
+        ) -> None:
+            history = self.histories.get((record.topic_id, record.partition_id))
+            is_committed = any(image is node.image for node in self._cluster.nodes)
+            if history and is_committed and record.leader != NO_LEADER_CHANGE:
+                topic = image.topics_by_id[record.topic_id]
+                history.elections.note_epoch_end(topic.partitions[record.partition_id])
+            replay(image, record, delta)
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setitem(REPLAY, PartitionChangeRecord.API_KEY, note_and_replay)
             yield
 
     def _check(self, key: Key, history: History, image: MetadataImage | None) -> None:
@@ -324,7 +350,13 @@ class Replicas(Observer):
             replica.is_suspect, replica.is_bystander = True, False
             forget_losses(replica)
         for replica in lost:
-            replica.is_emptied = True
+            replica.is_emptied, replica.returned_directory = True, None
+
+    def note_return(self, node: Node, log_dir: str) -> None:
+        """Note that a stopped node has a log directory again that was left out."""
+        meta = parse_properties(node.disk.seen(f"{log_dir}/{META_PROPERTIES}").decode())
+        for _, replica in self._on(node):
+            replica.returned_directory = parse_uuid(meta["directory.id"])
 
     def note_side_damage(self, node: Node, kind: str) -> None:
         """Note that a stopped node's side files of this kind are damaged."""

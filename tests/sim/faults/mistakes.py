@@ -309,6 +309,7 @@ class Mistakes:
             for name in node.disk.names(MORE_DATA):
                 if node.disk.is_dir(f"{DATA}/{name}"):
                     node.disk.put(f"{MORE_DATA}/{name}", None)
+        self._replicas.note_return(node, MORE_DATA)
         await self._start(node)
 
 
