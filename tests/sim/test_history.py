@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import nullcontext
 from dataclasses import replace
+from functools import partial
 from random import Random
 
 import pytest
@@ -12,8 +13,14 @@ from trio.testing import wait_all_tasks_blocked
 
 from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.partitions.partition import Partition
+from kbroker.controller.image.delta import ImageDelta
+from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.log_config import LogConfig
+from kbroker.wire.records.partition_change_record import PartitionChangeRecord
+from kbroker.wire.records.partition_record import PartitionRecord
+from kbroker.wire.records.topic_record import TopicRecord
+from kbroker.wire.uuids import uuid_text
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, new_directory
 from tests.kbroker.broker.cluster_image import directory_id
 from tests.kbroker.broker.handlers.data_path import batch, partition_state
@@ -22,7 +29,7 @@ from .checks.history import History
 from .checks.losses import Cause, check_warned, destroy, note_start
 from .checks.model import Model, Violation
 from .checks.replicas import Replicas
-from .checks.stored import ABORT_KEY, Record
+from .checks.stored import ABORT_KEY, Files, Record
 from .simulator.cluster import Node, SimCluster
 from .simulator.disk import SimDisk
 from .simulator.world import World
@@ -102,28 +109,67 @@ def test_the_successor_of_an_emptied_leader_loses_the_records_from_where_it_dive
     assert (history.end_offset, len(history.needed)) == (kept_to, kept_to)
 
 
-@pytest.mark.parametrize("returned", [None, directory_id(1), directory_id(2)])
-def test_an_emptied_replica_may_lead_only_if_its_assigned_directory_has_returned(returned):
+# What happens to the replica in /more, and whether it may lead afterwards
+RETURNS = {
+    "lose": False,
+    "lose return": True,
+    "lose assign-data return": False,
+    "lose return assign-data": True,
+    "lose assign-data return assign-more": False,
+    "lose return lose": False,
+    "lose return lose return": True,
+    "lose lose return": False,  # its disk was replaced before the new one was left out
+}
+
+
+@pytest.mark.parametrize("steps", RETURNS)
+def test_an_emptied_replica_may_lead_only_if_its_assigned_directory_has_returned(
+    steps, monkeypatch
+):
     history, emptied, other = with_two_records()
-    emptied.is_emptied = emptied.has_lost_end = True
-    emptied.returned_directory, other.files.end_offset = returned, 2
-    history.has_elr = False
-    history.elections.note_epoch_end(replace(partition_state(1, (1, 2), leader_epoch=8), isr=[1]))
-    history.state = history.state._replace(replicas=frozenset({1, 2}))
-    is_allowed = returned == directory_id(1)
-    with nullcontext() if is_allowed else pytest.raises(Violation, match="disk was replaced"):
+    node, replicas = emptied.node, Replicas(SimCluster(World(1), 3, lambda _: {}))
+    replicas._by_name[node.id, history.name] = history, emptied
+    monkeypatch.setattr(Files, "directory", "/more/t-0")
+    node.disk.put("/more/meta.properties", f"directory.id={uuid_text(directory_id(1))}".encode())
+    state = replace(partition_state(1, (1, 2), leader_epoch=8), isr=[1])
+    for epoch, step in enumerate(["assign-more", *steps.split()], start=10):
+        if step == "lose":
+            with replicas.loss_of(node, ["/more"]):
+                emptied.has_lost_end = True
+        elif step == "return":
+            replicas.note_return(node, "/more")
+        else:
+            state.directories[0] = directory_id(1 if step == "assign-more" else 3)
+            history.elections.note_state(replace(state, partition_epoch=epoch))
+    history.has_elr, other.files.end_offset = False, 2
+    with nullcontext() if RETURNS[steps] else pytest.raises(Violation, match="disk was replaced"):
         elect(history, emptied, end_offset=0)
-    assert history.end_offset == (0 if is_allowed else 2)
+    assert history.end_offset == (0 if RETURNS[steps] else 2)
 
 
-@pytest.mark.parametrize("isr", [[1], [1, 2]], ids=["the last resort", "beside an intact one"])
-def test_the_election_of_a_short_replica_is_judged_by_the_isr_just_before_it(isr):
+@pytest.mark.parametrize("leader", [1, -1])
+@pytest.mark.parametrize(("isr", "elr"), [([1], []), ([1, 2], []), ([1], [2])], ids=str)
+def test_the_election_of_a_short_replica_is_judged_by_the_state_just_before_it(
+    isr, elr, leader, monkeypatch
+):
     history, short, _ = with_two_records()
     short.has_lost_end, history.has_elr = True, False
-    history.elections.note_epoch_end(replace(partition_state(1, (1, 2), leader_epoch=8), isr=isr))
-    with pytest.raises(Violation, match="node2 was eligible") if 2 in isr else nullcontext():
+    replicas, is_last_resort = Replicas(SimCluster(World(1), 3, lambda _: {})), 2 not in isr + elr
+    replicas.histories[bytes(16), 0] = history
+    committed, uncommitted = MetadataImage(), MetadataImage()
+    monkeypatch.setattr(Node, "image", committed)
+    state = PartitionRecord(partition_id=0, replicas=[1, 2], leader=1, leader_epoch=8)
+    change = partial(PartitionChangeRecord, partition_id=0)
+    with replicas._noting_epoch_ends():
+        for image, shrink in (
+            (committed, change(isr=isr, eligible_leader_replicas=elr)),
+            (uncommitted, change(isr=[1, 2] if is_last_resort else [1])),
+        ):
+            records = [TopicRecord(name="t"), state, shrink, change(leader=leader)]
+            image.apply(records, 0, 0, ImageDelta())
+    with nullcontext() if is_last_resort else pytest.raises(Violation, match="node2 was eligible"):
         elect(history, short, end_offset=0)
-    assert history.end_offset == (2 if 2 in isr else 0)
+    assert history.end_offset == (0 if is_last_resort else 2)
 
 
 @pytest.mark.parametrize("end_offset", [0, 1])

@@ -302,7 +302,7 @@ KEPT = {
         features=(COMPACTED_TRANSACTIONS, OPERATOR),
         clients=("readers of followers", "more producers"),
     ),
-    "a directory returned before a full controller had learned that it was left out": LongStorm(
+    "a directory returned before a full controller had assigned its replicas elsewhere": LongStorm(
         107506232, nodes=4, features=(FULL_DISK, AGE, OPERATOR, MISTAKES), clients=()
     ),
 }

@@ -35,11 +35,13 @@ class State(NamedTuple):
     replicas: frozenset[int]
     isr: frozenset[int]
     elr: frozenset[int]
+    directories: dict[int, bytes]  # by node id
 
     @classmethod
     def of(cls, image: PartitionImage) -> State:
         members = map(frozenset, (image.replicas, image.isr, image.elr))
-        return cls(image.partition_epoch, image.leader_epoch, image.leader, *members)
+        directories = dict(zip(image.replicas, image.directories, strict=False))
+        return cls(image.partition_epoch, image.leader_epoch, image.leader, *members, directories)
 
     @property
     def eligible(self) -> frozenset[int]:
@@ -55,7 +57,6 @@ class Elections:
         self._history = history
         self._leaders: dict[int, Replica] = {}  # by epoch
         self._eligible: dict[int, frozenset[int]] = {}  # the last known, by leader epoch
-        self._directories: dict[int, dict[int, bytes]] = {}  # of the nodes, at each epoch's end
         # By the epoch of a compacted log's leader: the (offset, epoch) pairs that it has held.
         self._held: dict[int, list[tuple[int, int]]] = {}
         self._judged_epoch = -1  # of the last election that was checked
@@ -110,9 +111,7 @@ class Elections:
 
     def note_epoch_end(self, image: PartitionImage) -> None:
         """Take the state from which the next leader is elected, which a look may miss."""
-        epoch = image.leader_epoch
-        self._eligible[epoch] = State.of(image).eligible
-        self._directories[epoch] = dict(zip(image.replicas, image.directories, strict=True))
+        self._eligible[image.leader_epoch] = State.of(image).eligible
 
     def note_ready(self, replica: Replica) -> None:
         """Note that the replica's node has completed a start."""
@@ -199,10 +198,8 @@ class Elections:
         # The place of an emptied leader goes to a replica that may have left the ISR long ago.
         if is_short and not (replica.has_lost_end or self._replaces_emptied(epoch)):
             raise Violation(what)
-        # Otherwise the controller cannot tell it from a replica that has lost only its own folder.
-        assigned = self._directories.get(epoch - 1, {}).get(replica.node.id)
-        is_replaced = assigned is None or assigned != replica.returned_directory
-        if replica.is_emptied and is_replaced and history.state:
+        # After a return, the controller cannot tell it from one that has lost only its own folder.
+        if replica.is_emptied and not replica.has_returned and history.state:
             history.count("an emptied replica leads only if all others are emptied too")
             for node_id in history.state.replicas & history.replicas.keys():
                 other = history.replicas[node_id]

@@ -79,7 +79,8 @@ class Replica:
         self.last_cause = Cause.POWER_LOSS  # of invalid bytes
         self.has_lost_end = False
         self.is_emptied = False  # its log directory is gone, and it has not caught up since
-        self.returned_directory: bytes | None = None  # the id of that directory, if it is back
+        self.has_returned = False  # that directory, while the replica was still assigned to it
+        self.was_replaced = False  # it was emptied before that loss, which a return does not excuse
         self.is_suspect = False  # it crashed or was damaged since it last joined the ISR
         self.is_bystander = False  # only other partitions of its node were damaged
         self.has_left_isr = False  # since its last loss

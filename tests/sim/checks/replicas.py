@@ -350,13 +350,16 @@ class Replicas(Observer):
             replica.is_suspect, replica.is_bystander = True, False
             forget_losses(replica)
         for replica in lost:
-            replica.is_emptied, replica.returned_directory = True, None
+            replica.was_replaced = replica.is_emptied and not replica.has_returned
+            replica.is_emptied, replica.has_returned = True, False
 
     def note_return(self, node: Node, log_dir: str) -> None:
         """Note that a stopped node has a log directory again that was left out."""
         meta = parse_properties(node.disk.seen(f"{log_dir}/{META_PROPERTIES}").decode())
-        for _, replica in self._on(node):
-            replica.returned_directory = parse_uuid(meta["directory.id"])
+        for history, replica in self._on(node):
+            assigned = history.state and history.state.directories.get(node.id)
+            if assigned == parse_uuid(meta["directory.id"]) and not replica.was_replaced:
+                replica.has_returned = True
 
     def note_side_damage(self, node: Node, kind: str) -> None:
         """Note that a stopped node's side files of this kind are damaged."""
