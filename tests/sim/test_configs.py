@@ -11,7 +11,7 @@ from kbroker.storage.log_config import LogConfig
 from .checks.configs import GRACE_S, Configs
 from .checks.model import Model, Violation
 from .clients.common import TryAgain
-from .clients.operator.facts import Fact
+from .clients.operator.facts import Fact, Refused
 
 REPLACED_AT = 10
 
@@ -80,3 +80,19 @@ async def test_a_change_without_a_response_can_undo_only_one_that_was_decided_be
     fact.check(2)
     with nullcontext() if is_possible else pytest.raises(Violation, match="2 was acknowledged"):
         fact.check(1)
+
+
+@pytest.mark.parametrize("decisions", [0, 1, 2])
+async def test_a_refused_change_may_have_taken_effect_only_if_it_was_decided_twice(decisions):
+    model = Model(str)
+    fact = Fact(model, "the value", 0)
+    (decide,) = model.on_decision
+
+    async def refuse():
+        for _ in range(decisions):
+            decide("set 1")
+        raise Refused
+
+    with pytest.raises(Refused):
+        await fact.change(1, "set 1", refuse())
+    assert fact.possible == ([0, 1] if decisions == 2 else [0])

@@ -97,14 +97,16 @@ def test_a_superseded_record_is_needed_until_its_topic_switches_to_compaction(po
         history.check()
 
 
-@pytest.mark.parametrize(("epoch", "kept_to"), [(0, 1), (1, 2)], ids=["diverged", "equal"])
+@pytest.mark.parametrize(
+    ("epoch", "kept_to"), [(0, 1), (1, 2), (2, 1)], ids=["older", "equal", "newer"]
+)
 def test_the_successor_of_an_emptied_leader_loses_the_records_from_where_it_diverges(
     epoch, kept_to
 ):
     history, successor, leader = with_two_records()
     leader.is_emptied = leader.is_suspect = True
     first, second = sorted(history.needed, key=lambda each: each.offset)
-    successor.files.records = {first, second if epoch == second.epoch else replace(second, epoch=0)}
+    successor.files.records = {first, second if epoch == 1 else replace(second, epoch=epoch)}
     elect(history, successor, end_offset=2)
     assert (history.end_offset, len(history.needed)) == (kept_to, kept_to)
 

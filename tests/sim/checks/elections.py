@@ -220,10 +220,12 @@ class Elections:
             history.rewind(epoch, kept_end_offset)
 
     def _diverging_offsets(self, replica: Replica) -> list[int]:
-        """Return where the replica has an older leader's record instead of the committed one."""
+        """Return where the replica has another leader's record instead of the committed one."""
         epochs = {each.offset: each.epoch for each in replica.files.records if not each.is_corrupt}
         lacking = self._history.lacking(replica)
-        return [each.offset for each in lacking if epochs.get(each.offset, each.epoch) < each.epoch]
+        return [
+            each.offset for each in lacking if epochs.get(each.offset, each.epoch) != each.epoch
+        ]
 
     def _replaces_emptied(self, epoch: int) -> bool:
         """Return whether the last leader is emptied, or a replica that was eligible after it."""

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class Refused(TryAgain):
-    """A request has had no effect, and will have none."""
+    """The last decision on a request has had no effect, and no further one follows."""
 
 
 @dataclass(eq=False)
@@ -68,14 +68,15 @@ class Fact:
         try:
             await response
         except Refused:
-            self._forget(change, self._in_doubt)
+            # As in Apache Kafka, a broker forwards a request again if it gets no response. The
+            # controller may then refuse it just because the first copy has taken effect.
+            self._unanswered.remove(change)
+            if change in self._in_doubt:
+                self._in_doubt.remove(change)
             raise
-        self._forget(change, self._in_doubt[earlier:])
+        self._unanswered.remove(change)
+        self._in_doubt = [each for each in self._in_doubt[earlier:] if each is not change]
         self.acknowledged = value
-
-    def _forget(self, answered: _Change, in_doubt: list[_Change]) -> None:
-        self._unanswered.remove(answered)
-        self._in_doubt = [each for each in in_doubt if each is not answered]
 
     def _note_decision(self, request: object) -> None:
         for each in self._unanswered:
