@@ -41,7 +41,7 @@ from .faults.features import (
     OPERATOR,
     RANDOM_TURNS,
 )
-from .faults.mistakes import OF_NODES
+from .faults.mistakes import EMPTY_VOLUME, OF_NODES, REMOVED_LOG
 from .storm import AUDITED_SEEDS, SEEDS, failure, shrunk
 from .storms.aimed_storm import AimedStorm
 from .storms.consumer_storm import ConsumerStorm
@@ -304,6 +304,31 @@ KEPT = {
     ),
     "a directory returned before a full controller had assigned its replicas elsewhere": LongStorm(
         107506232, nodes=4, features=(FULL_DISK, AGE, OPERATOR, MISTAKES), clients=()
+    ),
+    "the operator asked for an unclean election while the replica with records was fenced": (
+        RecordStorm(
+            966784577,
+            (
+                *(Fault(4.845, "slow", 1.325, 2), Fault(6.17, "pause", 11.019, 2)),
+                Fault(7.666, "a disk is replaced", 2.395, 1),
+            ),
+            nodes=3,
+            features=(COMPACTED_TRANSACTIONS, OPERATOR, MISTAKES),
+            clients=("compaction", "more producers", "group"),
+        )
+    ),
+    "a follower that had started over was expected to know the epoch of a compacted offset": (
+        AimedStorm(
+            2290242597,
+            (
+                *(Fault(0.231, "commit", 3.168), Fault(2.077, "ISR change", 3.168)),
+                *(Fault(4.199, "commit", 3.593), Fault(4.874, REMOVED_LOG, 2.901, 2)),
+                Fault(6.749, EMPTY_VOLUME, 3.99, 2),
+            ),
+            release="3.9",
+            features=(AUTHORIZER, OPERATOR, MISTAKES, RANDOM_TURNS),
+            clients=("transactions", "lone commits"),
+        )
     ),
 }
 

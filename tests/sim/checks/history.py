@@ -171,6 +171,8 @@ class History:
                 self.needed -= replica.below_start  # its followers take over its log start
             self._check_start(replica, partition)
             replica.epochs.forget_from(partition.log_end_offset)  # also before it serves
+            # Before `_compare`, which would extend an epoch over the offsets that were skipped.
+            replica.epochs.forget_below(partition.log_start_offset)
         serving = [each for each in opened if serves(*each)]
         for replica, partition in serving:
             self._compare(replica, partition.high_watermark)

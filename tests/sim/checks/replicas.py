@@ -66,6 +66,7 @@ class Replicas(Observer):
         self.on_truncation: Callable[[History, Replica], None] | None = None
         self.metadata_offset = -1  # of the newest metadata so far
         self.unregistered: list[Node] = []  # the nodes that the newest metadata lack
+        self.active: set[int] = set()  # the brokers that may lead, by the newest metadata
         self.on_swap: Callable[[History, Replica], None] | None = None  # of a compacted segment
         self._cluster = cluster
         self._model = model or Model(str)
@@ -129,6 +130,7 @@ class Replicas(Observer):
         elif image is not None:
             self.metadata_offset = image.offset
             self.unregistered = [x for x in self._cluster.nodes if x.id not in image.brokers]
+            self.active = set(filter(image.is_active, image.brokers))
         try:
             for key, history in self.histories.items():
                 if only in (None, history):

@@ -172,7 +172,7 @@ class Mistakes:
                         node.kill()
                         await self._start(node)
             for history in list(self._replicas.histories.values()):
-                if _awaits_a_choice(history):
+                if _awaits_a_choice(history, self._replicas.active):
                     with suppress(*MAY_PASS):
                         await self._elect_the_longest(history)
 
@@ -328,10 +328,13 @@ async def _until(holds: Callable[[], bool]) -> None:
             await trio.sleep(AGAIN_S)
 
 
-def _awaits_a_choice(history: History) -> bool:
-    """Return whether a partition has an emptied replica and no leader, though its brokers run."""
+def _awaits_a_choice(history: History, active: set[int]) -> bool:
+    """Return whether a partition has an emptied replica and no leader, though its brokers run.
+
+    None may be fenced: an unclean election would pass it over, and might take the emptied one.
+    """
     state = history.state
-    if state is None or state.leader >= 0 or state.eligible:
+    if state is None or state.leader >= 0 or state.eligible or not state.replicas <= active:
         return False
     replicas = [each for node_id, each in history.replicas.items() if node_id in state.replicas]
     return any(each.is_emptied for each in replicas) and all(
