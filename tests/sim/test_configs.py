@@ -95,4 +95,5 @@ async def test_a_refused_change_may_have_taken_effect_only_if_it_was_decided_twi
 
     with pytest.raises(Refused):
         await fact.change(1, "set 1", refuse())
+    decide("set 1")  # an equal request of a later change
     assert fact.possible == ([0, 1] if decisions == 2 else [0])

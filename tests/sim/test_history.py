@@ -16,7 +16,10 @@ from kbroker.broker.partitions.partition import Partition
 from kbroker.controller.image.delta import ImageDelta
 from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.storage.append_origin import Origin
+from kbroker.storage.log.follower_append import append_assigned
+from kbroker.storage.log.truncation import truncate_fully_and_start_at
 from kbroker.storage.log_config import LogConfig
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 from kbroker.wire.records.partition_record import PartitionRecord
 from kbroker.wire.records.topic_record import TopicRecord
@@ -98,7 +101,9 @@ def test_a_superseded_record_is_needed_until_its_topic_switches_to_compaction(po
 
 
 @pytest.mark.parametrize(
-    ("epoch", "kept_to"), [(0, 1), (1, 2), (2, 1)], ids=["older", "equal", "newer"]
+    ("epoch", "kept_to"),
+    [(0, 1), (1, 2), (2, 1), (None, 2)],
+    ids=["older", "equal", "newer", "a gap is no divergence"],
 )
 def test_the_successor_of_an_emptied_leader_loses_the_records_from_where_it_diverges(
     epoch, kept_to
@@ -106,7 +111,9 @@ def test_the_successor_of_an_emptied_leader_loses_the_records_from_where_it_dive
     history, successor, leader = with_two_records()
     leader.is_emptied = leader.is_suspect = True
     first, second = sorted(history.needed, key=lambda each: each.offset)
-    successor.files.records = {first, second if epoch == 1 else replace(second, epoch=epoch)}
+    successor.files.records = {first}
+    if epoch is not None:
+        successor.files.records.add(second if epoch == 1 else replace(second, epoch=epoch))
     elect(history, successor, end_offset=2)
     assert (history.end_offset, len(history.needed)) == (kept_to, kept_to)
 
@@ -245,6 +252,34 @@ def test_a_follower_may_stay_diverged_only_where_compaction_hid_an_epoch_from_it
     if is_allowed:
         compact(history, deposed, old)
         assert history.needed & {old, other} == {other}
+
+
+def test_a_follower_that_starts_over_must_know_an_epoch_only_from_its_first_new_batch():
+    node, *_ = SimCluster(World(1), 3, lambda _: {}).nodes
+    partition = empty_partition(node, partition_state(2, (1, 2)), LogConfig())
+    history, log = History(partition, Model(print), has_elr=True), partition.log
+    follower = history.replica_on(node)
+    follower.partition, follower.is_changed, node.is_ready = partition, False, True
+
+    def fetch(offset):
+        built = build_batch([NewRecord(NOW_MS, b"k", b"v")], base_offset=offset, leader_epoch=2)
+        append_assigned(
+            log, memoryview(built), leader_epoch=2, now_ms=NOW_MS, origin=Origin.REPLICATION
+        )
+        follower.files.records = {Record(offset, 2, b"k", b"v", NOW_MS)}
+        history.end_offset = offset + 1
+        partition.advance_high_watermark(offset + 1)
+        history.check()
+
+    fetch(0)
+    truncate_fully_and_start_at(log, 5, NOW_MS)
+    assert log.epochs.latest_epoch is None  # its next fetch would send that as its last epoch
+    fetch(7)  # compaction has removed 5 and 6 from its leader
+    assert log.epochs.entries == [(2, 7)]
+
+    log.epochs.clear()  # the batch at 7 stays, and has been compared already
+    with pytest.raises(Violation, match="has epoch None for offset 7"):
+        fetch(8)
 
 
 OLD = Record(0, 0, b"a", b"old", 0)

@@ -41,7 +41,7 @@ from .faults.features import (
     OPERATOR,
     RANDOM_TURNS,
 )
-from .faults.mistakes import EMPTY_VOLUME, OF_NODES, REMOVED_LOG
+from .faults.mistakes import EMPTY_VOLUME, NEW_DISKS, OF_NODES, REMOVED_LOG
 from .storm import AUDITED_SEEDS, SEEDS, failure, shrunk
 from .storms.aimed_storm import AimedStorm
 from .storms.consumer_storm import ConsumerStorm
@@ -379,6 +379,18 @@ def test_a_mistake_in_an_old_cluster_with_an_operator_violates_no_invariant(mist
     storm, counts = RecordStorm(1, faults, 3, ("transactions",), features=features), Counter()
     assert failure(storm, counts=counts) is None
     assert counts[f"fault: {mistake}", ""]
+
+
+@pytest.mark.slow
+def test_the_operator_elects_a_leader_if_the_successor_of_an_emptied_one_is_unknown():
+    """Only some seeds restart the controller from a snapshot before the disks are replaced."""
+    faults, counts = (Fault(4.0, NEW_DISKS, 2.0, 2),), Counter()
+    for seed in range(1, 31):
+        storm = AimedStorm(seed, faults, clients=(), features=(MISTAKES,))
+        assert failure(storm, counts=counts) is None
+        if counts["fault: an operator elects the successor of an emptied leader", ""]:
+            return
+    pytest.fail("the operator has elected no leader")
 
 
 @pytest.mark.slow
