@@ -55,7 +55,7 @@ def without_emptied(
             "%s has lost its last leader's disk, and it is not known which of the brokers %s has "
             "the most records. It gets no leader until you compare their sizes with `kbroker "
             "log-dirs describe`, reassign it so that the best one is its first replica, and run "
-            "`kbroker cluster elect-leaders --type unclean`",
+            "`kbroker cluster elect-leaders --type unclean` while that broker is not fenced",
             name,
             ", ".join(map(str, successors)),
         )
