@@ -330,6 +330,14 @@ KEPT = {
             clients=("transactions", "lone commits"),
         )
     ),
+    "a new member got the epoch of one whose group had expired": ConsumerStorm(
+        3027746458,
+        (
+            *(Fault(0.259, "power", 7.602, 4), Fault(0.586, "power", 7.747, 2)),
+            Fault(0.581, "slow", 12.647, 2),
+        ),
+        features=(AGE, RANDOM_TURNS),
+    ),
 }
 
 

@@ -125,8 +125,13 @@ class Group:
         return is_even and len({index for share in shares for index in share}) == PARTITIONS
 
     def note_owner(self, index: int) -> None:
-        """Mark all owners of a partition but the one that got it in the latest epoch."""
-        owners = [each for each in self.members.values() if index in each.owned]
+        """Mark all owners of a partition but the one that got it in the latest epoch.
+
+        A group that was deleted counts its epochs anew, so its former members cannot be compared.
+        """
+        owners = [x for x in self.members.values() if index in x.owned and not x.may_outlive_group]
+        if not owners:
+            return
         self.context.model.count("a member has its partitions alone")
         *earlier, latest = sorted(owners, key=lambda each: each.owned[index])
         for member in earlier:
@@ -163,6 +168,7 @@ class Member:
         self._topic_id = bytes(16)
         self._informed: Caller | None = None  # the connection of its last full heartbeat
         self._heard_s = trio.current_time()  # its session has begun no earlier
+        self._had_commits = False  # its group, at that time
         self._ends_s = trio.current_time() + rng.uniform(1, 10)
 
     async def run(self) -> None:
@@ -223,6 +229,7 @@ class Member:
     async def _exchange(self, coordinator: Caller, request: Any) -> Any:
         """Send a heartbeat, check its response and take the epoch."""
         sent_s, is_doubtful = trio.current_time(), self._context.has_deposed_coordinator
+        had_commits = bool(self._context.model.commits_of(GROUP))
         response = await call(coordinator, request, 1)
         if (
             response.error_code == ErrorCode.FENCED_MEMBER_EPOCH
@@ -232,7 +239,7 @@ class Member:
             raise Violation(f"the coordinator has lost epoch {self._epoch} of {self.name}")
         self._check(response.error_code)
         if not (is_doubtful or self._context.has_deposed_coordinator):
-            self._heard_s = sent_s
+            self._heard_s, self._had_commits = sent_s, had_commits
         self._epoch = response.member_epoch
         return response
 
@@ -255,22 +262,24 @@ class Member:
         self._group.progress_s = trio.current_time()
         self._context.model.committed(GROUP, {(TOPIC, index): offset for index in self.owned})
 
-    def _may_have_lost_group(self) -> bool:
-        """Return whether expiry may have deleted the group, for lack of members and offsets.
+    @property
+    def may_outlive_group(self) -> bool:
+        """Return whether expiry may have deleted its group, for lack of members and offsets.
 
         Apache Kafka does so too. Only in an aged cluster does expiry run soon enough.
         """
         return (
             AGE in self._context.features
             and trio.current_time() - self._heard_s >= SESSION_MS / 1000
-            and not self._context.model.commits_of(GROUP)
+            and not self._had_commits
         )
 
     def _check(self, number: int) -> None:
         code = ErrorCode(number)
         if code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH):
             raise Removed
-        if code is ErrorCode.GROUP_ID_NOT_FOUND and self._may_have_lost_group():
+        may_be_deleted = self.may_outlive_group and not self._context.model.commits_of(GROUP)
+        if code is ErrorCode.GROUP_ID_NOT_FOUND and may_be_deleted:
             raise Removed
         if code.retriable or code is ErrorCode.STALE_MEMBER_EPOCH:
             raise TryAgain
