@@ -338,6 +338,14 @@ KEPT = {
         ),
         features=(AGE, RANDOM_TURNS),
     ),
+    "nobody restarted a node that was still closing its logs when the faults ended": ShareStorm(
+        1418048067,
+        (
+            *(Fault(6.517, "full disk", 6.897, 4), Fault(4.839, "slow", 0.0, 3)),
+            Fault(6.347, "clock jump", 4.16, 3),
+        ),
+        features=(AGE, RANDOM_TURNS),
+    ),
 }
 
 

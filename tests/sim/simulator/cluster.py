@@ -222,6 +222,7 @@ class Node:
         self.topics: tuple[TopicSpec, ...] = ()  # made by the next start
         self.process: Process | None = None
         self.broker: Broker | None = None  # of the current or the last process
+        self._failed: Broker | None = None  # it serves no more, but may still close its logs
         self.lives = 0
         self.errors: list[BaseException] = []  # of processes that ended by themselves
         # For each of them, the texts of the disk's errors that lasted when it stopped serving.
@@ -369,6 +370,8 @@ class Node:
                 await self._stopping.wait()
             finally:
                 self.disk.forget_past_errors()
+                if not self._stopping.is_set():
+                    self._failed = broker
 
     def _ended(self) -> None:
         assert self.process is not None
@@ -391,7 +394,7 @@ class Node:
 
     async def settled(self) -> None:
         """Wait until the node serves clients or has ended."""
-        await self._wait_while(lambda: not self.is_ready, "start")
+        await self._wait_while(lambda: not self.is_ready or self._failed is self.broker, "start")
 
     async def ended(self) -> None:
         """Wait until the current process has ended."""
