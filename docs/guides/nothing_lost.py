@@ -37,6 +37,9 @@ def write(producer, topic, at_half=lambda: None):
 
 
 def read(topic):
+    # kafka-python can raise an error if the leader that it has just looked up leaves the cluster.
+    while (leader := partition(topic)["leader_id"]) >= 0 and not node(leader).is_running:
+        time.sleep(0.1)
     consumer = KafkaConsumer(
         topic,
         bootstrap_servers=kafka.bootstrap,
