@@ -172,7 +172,7 @@ class Disk(Protocol):
         ...
 
     def make_dir(self, path: str) -> None:
-        """Create the directory and its parents, unless it exists."""
+        """Create the directory and its parents, unless it exists. New ones are private."""
         ...
 
     def rename(self, old: str, new: str) -> None:

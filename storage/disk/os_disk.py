@@ -222,15 +222,8 @@ class PlainDisk:
             raise disk_error(path, error) from error
 
     def make_dir(self, path: str) -> None:
-        native = native_path(path)
         try:
-            try:
-                os.mkdir(native)  # the parents usually exist
-            except FileNotFoundError:
-                os.makedirs(native, exist_ok=True)
-            except FileExistsError:
-                if not os.path.isdir(native):
-                    raise
+            files.make_private_directory(path)
         except OSError as error:
             raise type(_creation_error(path, error))(path, _why_not_made(path, error)) from error
 

@@ -7,6 +7,7 @@ library: on Windows it may be too long for that call, or be taken for the name o
 
 from __future__ import annotations
 
+import os
 import sys
 from contextlib import suppress
 from functools import partial
@@ -55,6 +56,29 @@ is_shared = _system.is_shared
 
 default_temporary_root = _system.default_temporary_root
 scratch_file = _system.scratch_file
+
+
+def make_private_directory(path: str) -> None:
+    """Create a directory and its missing parents for the owner alone. Existing ones stay as is."""
+    # `os.makedirs` would give the mode only to the last one.
+    try:
+        _make_one(path)  # the parents usually exist
+    except FileNotFoundError:
+        missing = [path]
+        while (parent := os.path.dirname(missing[-1])) not in ("", missing[-1]):
+            if os.path.exists(native_path(parent)):
+                break
+            missing.append(parent)
+        for each in reversed(missing):
+            _make_one(each)
+
+
+def _make_one(path: str) -> None:
+    try:
+        os.mkdir(native_path(path), 0o700)
+    except OSError:  # for one that exists, some systems report EACCES or EROFS
+        if not os.path.isdir(native_path(path)):
+            raise
 
 
 def replace(old: str, new: str) -> None:

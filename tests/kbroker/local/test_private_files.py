@@ -3,6 +3,8 @@
 import json
 import os
 import stat
+import subprocess
+import sys
 
 import pytest
 
@@ -38,6 +40,30 @@ def test_rewriting_a_world_readable_server_properties_makes_it_private(tmp_path)
     (tmp_path / "node1/server.properties").touch()
     (node,) = write_nodes(str(tmp_path), [Ports(1, 2)], {"ssl.key.password": "sesame"}, [])
     assert mode(node.config) == 0o600
+
+
+@needs_posix("file modes")
+@pytest.mark.parametrize(
+    "create",
+    [
+        OsDisk().make_dir,
+        lambda path: write_nodes(path, [Ports(1, 2)], {}, []),
+        lambda path: write_files([], dict.fromkeys([os.path.dirname(path), path])),
+        lambda path: subprocess.run(
+            [sys.executable, "-m", "kbroker", "format", "--set", f"log.dirs={path}"], check=True
+        ),
+    ],
+    ids=["serve", "cluster start", "restore", "format"],
+)
+def test_new_directories_and_their_new_parents_are_private_and_others_keep_their_mode(
+    tmp_path, create
+):
+    tmp_path.chmod(0o775)
+    create(f"{tmp_path}/parent/data")
+    OsDisk().make_dir(str(tmp_path))
+    assert (tmp_path / "parent/data").is_dir()
+    assert {mode(each) for each in tmp_path.rglob("*") if each.is_dir()} == {0o700}
+    assert mode(tmp_path) == 0o775
 
 
 @needs_posix("file modes")

@@ -466,7 +466,7 @@ def test_mkdir_errors_map_to_disk_errors_with_a_reason(
     kind: type[DiskError],
     reason: str,
 ) -> None:
-    def refuse(path: str) -> None:
+    def refuse(path: str, mode: int) -> None:
         raise OSError(error, os.strerror(error), path)
 
     monkeypatch.setattr(os, "mkdir", refuse)
