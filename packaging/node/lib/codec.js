@@ -117,6 +117,8 @@ function encodeBytes(value, what) {
 function decode(value, type) {
   if (value === null || value === undefined) return value;
   if (type === "duration") return value * 1000;
+  // A large number arrives as a string, which only a field of any type can keep.
+  if (type === "int64" || type === "number") return Number(value);
   if (type === "bytes") return typeof value === "string" ? Buffer.from(value) : Buffer.from(value.base64, "base64");
   if (type in STRUCTS) {
     const { isArray, fields } = STRUCTS[type];

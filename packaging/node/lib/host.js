@@ -142,10 +142,23 @@ class Host {
 /** @param {string} line */
 function parse(line) {
   try {
-    return JSON.parse(line);
+    return JSON.parse(/[:,[] ?-?\d{16}/.test(line) ? quoteLargeNumbers(line) : line);
   } catch {
     return undefined; // the caller reports the line
   }
+}
+
+/**
+ * Turn the whole numbers that JSON.parse would round into strings.
+ * @param {string} json
+ */
+function quoteLargeNumbers(json) {
+  let isInString = false;
+  return json.replace(/\\.|"|-?\d[-+.\deE]*/g, (token) => {
+    if (token === '"') isInString = !isInString;
+    const isLarge = !isInString && /^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token));
+    return isLarge ? `"${token}"` : token;
+  });
 }
 
 /**

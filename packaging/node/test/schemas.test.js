@@ -21,4 +21,10 @@ test("JSON is written and read with a schema", async (t) => {
     records.map((each) => each.decodedValue),
     [{ order_id: 7 }],
   );
+
+  const large = '{"safe":9007199254740991,"\\": 9007199254740993":9007199254740993,"low":-9223372036854775808}';
+  await kafka.produce("large", [{ value: large, timestamp: 2 ** 60 }], { valueSubject: "ids" });
+  const [found] = await kafka.records("large", { decode: true });
+  const exact = { safe: 2 ** 53 - 1, '": 9007199254740993': "9007199254740993", low: "-9223372036854775808" };
+  assert.deepEqual([found.decodedValue, found.timestamp], [exact, 2 ** 60]);
 });
