@@ -308,7 +308,7 @@ class Consume:
             return records
         if self._arguments.max is not None:
             records = records[: self._arguments.max - self._output.count]
-        return await decode_records(self._decoder, records)
+        return await decode_records(self._decoder, records, is_export=self._arguments.json)
 
     def _is_over(self, reader: Reader) -> bool:
         """Return True if reading should stop. --timeout applies only after an empty read."""

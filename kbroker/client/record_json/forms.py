@@ -48,6 +48,7 @@ TIMESTAMP_MAX = (1 << 63) - 1
 _NUMBER_MAX = (1 << 31) - 1  # of a schema's id or version
 _LIKELY_ID_MAX = (1 << 24) - 1  # other binary data may also begin with a zero
 EXPORT_FIELDS = ("offset", "timestamp_type", TOOL_FIELD, "key_schema_hash", "value_schema_hash")
+_ORIGINAL_FIELDS = ("key_bytes", "value_bytes")
 _FIELDS_OF = {
     part: tuple(
         f"{part}_{each}" for each in ("subject", "version", "schema_id", "message", "branches")
@@ -58,7 +59,7 @@ SCHEMA_FIELDS = frozenset((*_FIELDS_OF["key"], *_FIELDS_OF["value"], "decimals")
 RECORD_FIELDS = frozenset(
     (
         *("topic", "partition", "timestamp", "key", "value", "headers", "keep_schema_ids"),
-        *(*EXPORT_FIELDS, *SCHEMA_FIELDS, *FORM_FIELDS),
+        *(*EXPORT_FIELDS, *SCHEMA_FIELDS, *FORM_FIELDS, *_ORIGINAL_FIELDS),
     )
 )
 # A record is stored in the same way without the others, so it does no harm to misspell them.
@@ -125,6 +126,7 @@ class JsonPart(NamedTuple):
     topic: str = ""
     subjects: tuple[str, ...] = ()  # of that topic, and of the one that it was exported from
     schema_hash: str | None = None
+    original: bytes | None = None  # the payload, if decoding has left out some of it
 
 
 class SchemaContext(NamedTuple):
@@ -366,6 +368,9 @@ def _json_part(
         raise UserError(f'{where}: decimals must be "text" or "bytes".')
     if not isinstance(schema_hash := record.get(f"{name}_schema_hash"), str | None):
         raise UserError(f"{where}: {name}_schema_hash must be a string.")
+    original = None
+    if schema_hash is not None and (in_base64 := record.get(f"{name}_bytes")) is not None:
+        original = _bytes({"base64": in_base64}, f"{where}: {name}_bytes")
     topics = [each for each in (context.topic, record.get("topic")) if isinstance(each, str)]
     subjects = tuple(dict.fromkeys(f"{each}-{name}" for each in topics))
     if form is Form.FRAMED:
@@ -377,7 +382,7 @@ def _json_part(
     message = None if message is None else str(message)
     return JsonPart(
         *(name, content, schema, message, branches, where, context.position, decimals),
-        *(form, context.topic, subjects, schema_hash if form is Form.DECODED else None),
+        *(form, context.topic, subjects, schema_hash if form is Form.DECODED else None, original),
     )
 
 

@@ -360,6 +360,7 @@ def _read(schema: _Schema, part: JsonPart, payload: bytes | None) -> _Reading | 
                 message=variant.message,
                 branches=variant.branches,
                 decimals=None,
+                original=None,
             )
             encoded = _encoded(source, again)
             # JSON may differ in its spaces. Encoding has validated it.

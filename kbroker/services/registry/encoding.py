@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import hashlib
 import json
+from base64 import b64encode
+from contextlib import suppress
 from decimal import Decimal
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final, TypeAlias
@@ -22,8 +24,8 @@ from .errors import RegistryError
 from .formats import parse_source, source_of
 from .formats.json_text import print_json
 from .formats.misfit import Misfit
-from .formats.parsed import Variant
-from .schema import AVRO, LATEST, PROTOBUF, compact_json, load_exactly
+from .formats.parsed import Payload, Variant
+from .schema import AVRO, JSON, LATEST, PROTOBUF, compact_json, load_exactly
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
@@ -32,7 +34,6 @@ if TYPE_CHECKING:
 
     from .formats import Source
     from .formats.misfit import Path
-    from .formats.parsed import Payload
     from .state import State
 
 # A schema with its id or GUID.
@@ -97,6 +98,8 @@ def encode_payload(source: Source, part: JsonPart) -> Payload:
         raise ValueError(f"only Protobuf has messages, and its type is {source.type}")
     if part.branches and source.type != AVRO:
         raise ValueError(f"only Avro has branches, and its type is {source.type}")
+    if part.original is not None:
+        return _original(source, part, part.original)
     parsed, variant = parse_source(source), Variant(part.message, part.branches, part.decimals)
 
     def encode(value: object, size_bytes: int) -> Payload:
@@ -143,6 +146,42 @@ def decode_payload(source: Source, payload: bytes) -> tuple[str, Variant]:
         text = print_json(value)
     # JSON allows unpaired surrogates.
     return text.encode(errors="backslashreplace").decode(), variant
+
+
+def original_bytes(
+    name: str, source: Source, text: str, variant: Variant, payload: bytes
+) -> str | None:
+    """Return a decoded "key" or "value" in base64, if encoding its JSON would change it.
+
+    A value may get another layout, such as the order of its fields. A key may not, because its
+    bytes decide its partition and what compaction deletes.
+    """
+    if name == "value" and source.type == JSON:
+        return None  # its JSON is all that it has, and validating that is slow
+    with suppress(ValueError, RecursionError, RegistryError):
+        parsed = parse_source(source)
+        with within(Budget(len(text))):
+            again = parsed.encode(load_exactly(text), variant)
+        if again.indexes + again.content == payload or (
+            name == "value" and again == parsed.canonical(payload)
+        ):
+            return None
+    return b64encode(payload).decode()
+
+
+def _original(source: Source, part: JsonPart, payload: bytes) -> Payload:
+    """Return the bytes that a part was decoded from. Raises ValueError if they mean other JSON."""
+    with suppress(ValueError):
+        text, variant = decode_payload(source, payload)
+        given = load_exactly(part.content) if isinstance(part.content, bytes) else part.content
+        if given == load_exactly(text) and part.message in (None, variant.message):
+            indexes = parse_source(source).canonical(payload).indexes
+            return Payload(payload[len(indexes) :], indexes)
+    field = f"{part.name}_bytes"
+    raise ValueError(
+        f"it differs from {field}, which keeps what decoding has left out. To encode only the "
+        f'JSON, remove "{field}"'
+    )
 
 
 def framed(record: GivenRecord, name: str, schema_id: int | str, payload: Payload) -> GivenRecord:

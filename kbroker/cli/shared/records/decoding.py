@@ -58,10 +58,13 @@ def connect_registry(arguments: argparse.Namespace, purpose: str) -> Decoder:
     return Decoder(registry_url(arguments) or DEFAULT_URL)
 
 
-async def decode_records(decoder: Decoder, records: list[ConsumedRecord]) -> list[ConsumedRecord]:
+async def decode_records(
+    decoder: Decoder, records: list[ConsumedRecord], *, is_export: bool
+) -> list[ConsumedRecord]:
     """Replace keys and values with JSON, and warn of those that do not fit their schema.
 
-    Raises UserError if the registry is unreachable.
+    For an export, they also get the fields that encode them again. Raises UserError if the registry
+    is unreachable.
     """
     from kbroker.services.registry.decoding import Unreachable
 
@@ -78,7 +81,8 @@ async def decode_records(decoder: Decoder, records: list[ConsumedRecord]) -> lis
             return content
         if decoded is None:
             return content
-        record.schema_fields |= decoded.schema_fields(part)
+        if is_export:
+            record.schema_fields |= decoded.schema_fields(part)
         return decoded.text.encode()
 
     def decode_one(record: ConsumedRecord) -> ConsumedRecord:

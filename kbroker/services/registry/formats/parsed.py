@@ -67,3 +67,6 @@ class Parsed(Protocol):
 
         Beside JSON's own types, the value may contain Decimals and bytes.
         """
+
+    def canonical(self, payload: bytes) -> Payload:
+        """Return a payload that `decode` accepts in the layout of `encode`, with all its data."""

@@ -82,8 +82,8 @@ def test_an_any_is_decoded_if_its_type_is_known():
 
     inner = decode("PROTOBUF", costly.wide(1), packed(b"M"))["any"]
     assert inner == {"@type": "x/M", "m": [], "f1": "7"}
-    with pytest.raises(ValueError, match="Unknown"):
-        decode("PROTOBUF", costly.wide(1), packed(b"Unknown"))
+    unknown = decode("PROTOBUF", costly.wide(1), packed(b"Unknown"))["any"]
+    assert unknown == {"@type": "x/Unknown", "value": "mAMH"}
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -80,7 +80,7 @@ CARDS = [record("a.Card", ref="string"), record("a.Cash", ref="string", due=("in
     ],
 )
 def test_a_decoded_payload_is_encoded_to_the_same_bytes(kind, schema, payload):
-    text, _, variant, _ = decode(kind, schema, payload)
+    text, _, variant, *_ = decode(kind, schema, payload)
     fields = {"value_message": variant.message, "value_branches": variant.branches}
     assert encode(kind, schema, text, **fields) == payload
 
@@ -123,7 +123,7 @@ def test_an_odd_value_is_refused_or_survives_a_round_trip(kind):
         except UserError:
             continue
         fitting += 1
-        text, _, variant, _ = decode(kind, schema, payload)
+        text, _, variant, *_ = decode(kind, schema, payload)
         again = encode(kind, schema, text, value_branches=variant.branches)
         assert decode(kind, schema, again)[:3] == (text, 1, variant)
     assert 50 < fitting < 600
@@ -131,7 +131,7 @@ def test_an_odd_value_is_refused_or_survives_a_round_trip(kind):
 
 def test_only_a_branch_that_json_does_not_tell_is_noted():
     schema = record(a=["null", "string"], b=array(CARDS))
-    text, _, variant, _ = decode("AVRO", schema, b"\2\0\4\0\0\2\0\0\0")
+    text, _, variant, *_ = decode("AVRO", schema, b"\2\0\4\0\0\2\0\0\0")
     assert json.loads(text) == {"a": "", "b": [{"ref": ""}, {"ref": "", "due": 0}]}
     assert variant.branches == {"/b/1": "a.Cash"}
 

@@ -241,7 +241,7 @@ NESTED += "message E {} message p { message F {} }"
 )
 def test_a_message_is_a_count_and_its_indexes_as_zigzag_numbers(name, indexes, decoded):
     assert encode("PROTOBUF", NESTED, {}, value_message=name) == indexes
-    text, _, variant, _ = decode("PROTOBUF", NESTED, indexes)
+    text, _, variant, *_ = decode("PROTOBUF", NESTED, indexes)
     assert (json.loads(text), variant.message) == ({}, decoded)
 
 

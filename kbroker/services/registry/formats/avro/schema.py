@@ -6,6 +6,7 @@ import io
 import math
 import struct
 import warnings
+from decimal import Decimal
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 
@@ -27,7 +28,6 @@ from .unions import Unions, branch_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
-    from decimal import Decimal
 
     from kbroker.services.registry.formats.misfit import Path
     from kbroker.services.registry.formats.parsed import Imports
@@ -93,6 +93,9 @@ class AvroSchema:
     def encode(self, value: object, variant: Variant) -> Payload:
         writer = Writer(self._logical_type, self._unions, variant)
         return Payload(writer.encode(self._root, value))
+
+    def canonical(self, payload: bytes) -> Payload:
+        return Payload(payload)
 
     def _json_value(self, node: Type, value: Any, path: Path, variant: Variant | None) -> object:
         """Convert what the library has read, and note the branches that JSON does not tell."""
@@ -187,7 +190,11 @@ class _Branch(NamedTuple):
 class _BoundedDecoder(BinaryDecoder):
     def read_decimal_from_fixed(self, precision: int, scale: int, size: int) -> Decimal:
         spend(size * size // 1024)  # converting it takes quadratic time
-        return super().read_decimal_from_fixed(precision, scale, size)
+        if not size:
+            raise ValueError("a decimal has no bytes")
+        # The library would round it to the precision, which not every writer keeps to.
+        sign, digits, _ = Decimal(int.from_bytes(self.read(size), signed=True)).as_tuple()
+        return Decimal((sign, digits, -scale))
 
 
 class _BoundedReader(DatumReader):

@@ -58,6 +58,9 @@ class JsonSchema:
         # JSON allows unpaired surrogates.
         return Payload(print_json(exact).encode(errors="backslashreplace"))
 
+    def canonical(self, payload: bytes) -> Payload:
+        return Payload(print_json(load_exactly(payload)).encode(errors="backslashreplace"))
+
     @cached_property
     def _validator(self) -> Validator:
         return Validator(self._document, self._scope, has_name_patterns=self._has_name_patterns)

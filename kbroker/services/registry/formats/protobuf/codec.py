@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import re
+import threading
 from collections import Counter
 from typing import TYPE_CHECKING, Any, Final
 
@@ -13,16 +14,19 @@ from google.protobuf import json_format
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message import DecodeError
+from google.protobuf.message_factory import GetMessageClass
 
-from kbroker.services.registry.budget import spend
+from kbroker.services.registry.budget import spend, within
 from kbroker.services.registry.formats.parsed import Payload
 
-from .cost import MessageParser
+from .cost import UNKNOWN_TYPE, MessageParser
 from .encoding import ENUM_SUFFIX, MessageWriter
 from .to_descriptor import Builder
 from .tree import qualified
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from kbroker.services.registry.formats.parsed import Variant
 
     from .tree import Block, Names
@@ -38,8 +42,10 @@ class Codec:
     ) -> None:
         self._files, self._names, self._counts_entries = files, names, counts_entries
         self._pool: Any = DescriptorPool()
-        self._parser = MessageParser(self._pool)
-        self._writer = MessageWriter(self._pool, self._parser.count_message)
+        self._parser = MessageParser(self._pool, self._find_packed)
+        self._writer = MessageWriter(self._pool, self._find_packed, self._parser.count_message)
+        self._printed_types: Any = _PrintedTypes(self._find_packed)
+        self._loading = threading.Lock()
         self._started: set[str] = set()
         try:
             self._file = self._load(path)
@@ -60,7 +66,7 @@ class Codec:
                 message,
                 always_print_fields_with_no_presence=True,
                 preserving_proto_field_name=True,
-                descriptor_pool=self._pool,
+                descriptor_pool=self._printed_types,
             )
         except (DecodeError, json_format.Error, AvroException, TypeError, KeyError) as error:
             raise ValueError(str(error)) from error
@@ -72,6 +78,23 @@ class Codec:
             BinaryEncoder(stream).write_long(each)
         content = self._writer.encode(self._pool.FindMessageTypeByName(name), value)
         return Payload(content, stream.getvalue())
+
+    def canonical(self, payload: bytes) -> Payload:
+        stream = io.BytesIO(payload)
+        descriptor = self._pool.FindMessageTypeByName(self._read_message_name(stream))
+        indexes = payload[: stream.tell()]
+        message = GetMessageClass(descriptor).FromString(stream.read())
+        return Payload(message.SerializePartialToString(deterministic=True), indexes)
+
+    def _find_packed(self, name: str) -> Any:
+        """Return the message that an Any names, or None. Its file need not be imported."""
+        with self._loading, within(None):  # each file is loaded once
+            try:
+                if (found := self._names.types.get(name)) and found.path not in self._started:
+                    self._load(found.path)
+                return self._pool.FindMessageTypeByName(name)
+            except (KeyError, TypeError):  # the latter if the pool refuses the file or the name
+                return None
 
     def _find_message(self, given: str | None) -> tuple[str, list[int]]:
         """Return the full name and the indexes of a message, or else of the first one."""
@@ -98,7 +121,9 @@ class Codec:
     def _load(self, path: str) -> Any:
         """Add a file to the pool, after those that it imports or takes types from."""
         self._started.add(path)
-        builder = Builder(self._names, self._files[path], counts_entries=self._counts_entries)
+        builder = Builder(
+            self._names, self._files[path], counts_entries=self._counts_entries, has_groups=True
+        )
         file = builder.fill(FileDescriptorProto(), path)
         needed = sorted(builder.used_paths.union(file.dependency) & self._files.keys() - {path})
         for each in needed:
@@ -129,6 +154,16 @@ class Codec:
                 messages = sorted(messages, key=lambda each: not each.options.map_entry)
             name, messages = qualified(name, messages[index].name), messages[index].nested_type
         return str(name)
+
+
+class _PrintedTypes:
+    """Stands for the pool in which the library looks up the type of an Any that it prints."""
+
+    def __init__(self, find: Callable[[str], Any]) -> None:
+        self._find = find
+
+    def FindMessageTypeByName(self, name: str) -> Any:
+        return self._find(name) or UNKNOWN_TYPE.DESCRIPTOR
 
 
 def _repair(parent: Any, messages: Any, *, is_proto3: bool) -> None:

@@ -6,30 +6,40 @@ all of their names. The library cannot be stopped once it has begun.
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
+from google.protobuf.wrappers_pb2 import BytesValue
 
 from kbroker.services.registry.budget import spend
 
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+# An Any whose type the schema lacks is printed as this one, with its bytes as "value".
+UNKNOWN_TYPE: Final = BytesValue
 _ANY: Final = "google.protobuf.Any"
 _VARINT, _FIXED64, _DELIMITED, _GROUP_START, _GROUP_END, _FIXED32 = range(6)
+_FIXED_BYTES: Final = {_FIXED32: 4, _FIXED64: 8}
 _VARINT_BYTES_MAX: Final = 10
 _FIELD_BYTES: Final = 16  # of a message in memory
 
 
 class MessageParser:
-    """Parses the messages of a descriptor pool."""
+    """Parses the messages of a pool. `find_packed` returns the type of an Any, or None."""
 
-    def __init__(self, pool: Any) -> None:
+    def __init__(self, pool: Any, find_packed: Callable[[str], Any]) -> None:
+        self._find_packed = find_packed
         self._pool = pool
         self._printed_bytes: dict[Any, int] = {}  # by enum descriptor
         self._message_costs: dict[Any, tuple[int, int]] = {}  # steps and bytes, by descriptor
 
     def parse(self, descriptor: Any, content: bytes) -> Any:
-        """Return the message. Raises TooCostly, ValueError or DecodeError."""
-        has_any = self._count(descriptor, content)
+        """Return the message, ready to be printed. Raises TooCostly, ValueError or DecodeError."""
+        has_any, has_group_as_message = self._count(descriptor, content)
+        if has_group_as_message:
+            content, _ = self._ungrouped(descriptor, content, 0, len(content))
         message = GetMessageClass(descriptor).FromString(content)
         if has_any:
             self._parse_packed(message)
@@ -44,14 +54,50 @@ class MessageParser:
                     values.extend(value.values() if hasattr(value, "values") else value)
             elif value.DESCRIPTOR.full_name != _ANY:
                 values += [each for field, each in value.ListFields() if field.message_type]
-            elif value.type_url:
+            elif value.type_url or value.value:
                 spend(10, len(value.value))
-                name = value.type_url.rpartition("/")[2]
-                self.parse(self._pool.FindMessageTypeByName(name), value.value)
+                if (inner := self._find_packed(value.type_url.rpartition("/")[2])) is None:
+                    packed = UNKNOWN_TYPE(value=value.value)
+                else:
+                    packed = self.parse(inner, value.value)
+                value.value = packed.SerializePartialToString()
 
-    def _count(self, root: Any, content: bytes) -> bool:
-        """Spend the cost of a message, and return whether it contains an Any."""
-        has_any = self.count_message(root)
+    def _ungrouped(self, descriptor: Any, content: bytes, at: int, end: int) -> tuple[bytes, int]:
+        """Rewrite the groups that a counted message has in place of messages. Return its end too.
+
+        A group that is registered in a descriptor is stored as a message, as by Confluent.
+        """
+        pieces = []
+        while at < end:
+            start = at
+            tag, at = _varint(content, at)
+            field, kind = self._field(descriptor, tag >> 3), tag & 7
+            inner = None if field is None else field.message_type
+            is_message = field is not None and field.type == field.TYPE_MESSAGE
+            if kind == _GROUP_END:
+                break
+            nested = None
+            if kind == _GROUP_START:
+                nested, at = self._ungrouped(inner, content, at, end)
+            elif kind == _DELIMITED:
+                size, at = _varint(content, at)
+                if is_message:
+                    nested, _ = self._ungrouped(inner, content, at, at + size)
+                at += size
+            else:
+                at = _varint(content, at)[1] if kind == _VARINT else at + _FIXED_BYTES[kind]
+            if nested is None:
+                pieces.append(content[start:at])
+            elif is_message:
+                pieces += _varint_bytes(tag & ~7 | _DELIMITED), _varint_bytes(len(nested)), nested
+            else:
+                pieces += _varint_bytes(tag), nested, _varint_bytes(tag & ~7 | _GROUP_END)
+            spend(2 + len(nested or b"") // 4096)
+        return b"".join(pieces), at
+
+    def _count(self, root: Any, content: bytes) -> tuple[bool, bool]:
+        """Spend the cost of a message. Return whether it has an Any, and a group as a message."""
+        has_any, has_group_as_message = self.count_message(root), False
         # The messages that have begun, and where each ends. An unknown group has no descriptor.
         opened: list[tuple[Any, int]] = [(root, len(content))]
         at = 0
@@ -65,8 +111,8 @@ class MessageParser:
                 at = _varint(content, at)[1]
             elif kind == _DELIMITED:
                 size, at = _varint(content, at)
-            elif kind in (_FIXED32, _FIXED64):
-                at += 4 if kind == _FIXED32 else 8
+            elif kind in _FIXED_BYTES:
+                at += _FIXED_BYTES[kind]
             elif kind == _GROUP_END and len(opened) > 1:
                 opened.pop()
             elif kind != _GROUP_START:
@@ -77,14 +123,17 @@ class MessageParser:
             inner = None if field is None else field.message_type
             is_group = field is not None and field.type == field.TYPE_GROUP
             if kind == _GROUP_START:
-                opened.append((inner if is_group else None, end))
+                opened.append((inner, end))
+                has_group_as_message |= inner is not None and not is_group
             elif kind == _DELIMITED and inner is not None and not is_group:
                 opened.append((inner, at + size))
             else:
+                if field is not None and field.type == field.TYPE_STRING:
+                    _check_text(field, content[at : at + size])
                 at += size
                 continue
             has_any |= inner is not None and self.count_message(inner)
-        return has_any
+        return has_any, has_group_as_message
 
     def _field(self, descriptor: Any, number: int) -> Any:
         if descriptor is None or number >= 2**29:
@@ -126,6 +175,19 @@ class MessageParser:
         if enum not in self._printed_bytes:
             self._printed_bytes[enum] = max(len(each.name) for each in enum.values)
         return self._printed_bytes[enum]
+
+
+def _check_text(field: Any, content: bytes) -> None:
+    """Raise ValueError unless a string is UTF-8. The library checks that only for proto3."""
+    try:
+        content.decode()
+    except UnicodeDecodeError:
+        raise ValueError(f"the field {field.name} is not UTF-8") from None
+
+
+def _varint_bytes(number: int) -> bytes:
+    *first, last = (number >> shift & 0x7F for shift in range(0, number.bit_length() or 1, 7))
+    return bytes([*(each | 0x80 for each in first), last])
 
 
 def _varint(content: bytes, at: int) -> tuple[int, int]:

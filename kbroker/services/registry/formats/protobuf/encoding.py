@@ -48,7 +48,10 @@ _ERRORS: Final = (
 class MessageWriter:
     """Writes the messages of a descriptor pool. `count` spends the cost of an empty message."""
 
-    def __init__(self, pool: Any, count: Callable[[Any], object]) -> None:
+    def __init__(
+        self, pool: Any, find_packed: Callable[[str], Any], count: Callable[[Any], object]
+    ) -> None:
+        self._find_packed = find_packed
         self._pool = pool
         self._count = count
 
@@ -102,10 +105,8 @@ class MessageWriter:
     def _packed(self, value: dict[str, object], path: Path) -> object:
         members = dict(value)
         url = members.pop("@type", None)
-        try:
-            descriptor = self._pool.FindMessageTypeByName(str(url).rpartition("/")[2])
-        except (KeyError, TypeError):  # the latter for half of a surrogate pair
-            raise must_be((path, "@type"), "the URL of a message in the schema", url) from None
+        if (descriptor := self._find_packed(str(url).rpartition("/")[2])) is None:
+            raise must_be((path, "@type"), "the URL of a message in the schema", url)
         if descriptor.full_name == _ANY or _SPECIAL.fullmatch(descriptor.full_name):
             for name in members:
                 if name != "value":

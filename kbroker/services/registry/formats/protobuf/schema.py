@@ -80,6 +80,9 @@ class ProtobufSchema:
     def encode(self, value: object, variant: Variant) -> Payload:
         return self._codec.encode(value, variant.message)
 
+    def canonical(self, payload: bytes) -> Payload:
+        return self._codec.canonical(payload)
+
     @cached_property
     def _codec(self) -> Codec:
         with within(Budget(self._input_bytes)):  # the first record costs no more than the others
@@ -90,6 +93,8 @@ def _read(text: str, *, is_stored: bool) -> Block:
     if re.fullmatch(r"[A-Za-z0-9+/]+=*", text):
         try:
             file = descriptor_class().FromString(base64.b64decode(f"{text}=="))
+            if file.syntax == "editions" and not is_stored:
+                raise ValueError("it must be proto2 or proto3, since editions are not supported.")
             # A descriptor's names can be anything, so its text is checked like any other.
             text = file_text(file_tree(file))
         except (DecodeError, LookupError, TypeError, AttributeError, binascii.Error) as error:

@@ -20,13 +20,17 @@ _INT32_MAX: Final = 2**31 - 1
 
 
 class Builder:
-    """Fills an empty descriptor with a file. Groups and options without a definition are left out.
+    """Fills an empty descriptor with a file. Options without a definition are left out.
 
     If `counts_entries`, a map's entry message takes the position at which the map is declared,
     as with protoc. Otherwise it follows the declared messages, as in Confluent's registry.
+    Groups are left out unless `has_groups`. Their messages come last, so that no index moves.
     """
 
-    def __init__(self, names: Names, file: Block, *, counts_entries: bool = False) -> None:
+    def __init__(
+        self, names: Names, file: Block, *, counts_entries: bool = False, has_groups: bool = False
+    ) -> None:
+        self._has_groups = has_groups
         self._names = names
         self._file = file
         self._counts_entries = counts_entries
@@ -85,7 +89,7 @@ class Builder:
                 self._options(target.extension_range.add(**_range(span, 1)), options, scope)
         indexes = {}
         for oneof in block.children("oneof"):
-            if oneof.fields:
+            if oneof.fields or self._groups(oneof):
                 indexes[oneof.name] = len(target.oneof_decl)
                 self._options(target.oneof_decl.add(name=oneof.name), oneof.options, scope)
         nested = [(2 * index + 1, each) for index, each in enumerate(block.children("message"))]
@@ -106,7 +110,18 @@ class Builder:
                 field.proto3_optional, field.oneof_index = True, len(target.oneof_decl)
                 target.oneof_decl.add(name=f"_{each.name}")
         messages = [each for _, each in sorted(nested, key=lambda pair: pair[0])]
+        for parent in (block, *block.children("oneof")):
+            for group in self._groups(parent):
+                field = target.field.add()
+                self._field(field, Field(group.name.lower(), group.number, "", group.label), scope)
+                field.type, field.type_name = "TYPE_GROUP", f".{scope}.{group.name}"
+                if parent is not block:
+                    field.oneof_index = indexes[parent.name]
+                messages.append(group)
         self._definitions(target, target.nested_type, block, messages, scope)
+
+    def _groups(self, parent: Block) -> list[Block]:
+        return parent.children("group") if self._has_groups else []
 
     def _field(self, target: Any, field: Field, scope: str) -> None:
         target.name, target.number = field.name, field.number
