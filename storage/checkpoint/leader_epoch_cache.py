@@ -130,6 +130,11 @@ class LeaderEpochCache:
         index = bisect_right(self._start_offsets, offset)
         return self._epochs[index - 1] if index else None
 
+    def next_start(self, offset: int) -> int | None:
+        """Return the first offset from `offset` on at which an epoch starts, or None."""
+        index = bisect_right(self._start_offsets, offset - 1)
+        return self._start_offsets[index] if index < len(self._start_offsets) else None
+
     def previous_epoch(self, epoch: int) -> int | None:
         """Return the latest epoch before `epoch`, or None."""
         index = bisect_right(self._epochs, epoch - 1)

@@ -4,6 +4,10 @@ Source: Kafka's Cleaner and MemoryRecords.filterTo. Offsets never change. Tombst
 transactions with no records left, first get a delete horizon (KIP-534), so that lagging readers
 still see them. An empty batch may stay because its header records its producer's last sequences or
 the end of the log.
+
+Unlike in Kafka, an empty batch also marks the start of each leader epoch. A replica that copies the
+log learns the epochs from its batches. If it took a later batch for the start, it would let a
+former leader keep its uncommitted records up to there.
 """
 
 from __future__ import annotations
@@ -18,6 +22,9 @@ from kbroker.storage.record.batch import (
     INT64_MAX,
     MAGIC,
     NO_LEADER_EPOCH,
+    NO_PRODUCER_EPOCH,
+    NO_PRODUCER_ID,
+    NO_SEQUENCE,
     NO_TIMESTAMP,
     TIMESTAMP_TYPE_MASK,
     TRANSACTIONAL_MASK,
@@ -55,6 +62,7 @@ class Kept(NamedTuple):
 
     batch: Buffer
     max_timestamp: int
+    last_offset: int
 
 
 class BatchCleaner:
@@ -71,13 +79,15 @@ class BatchCleaner:
         *,
         high_watermark: int,
         now_ms: int,
+        may_expire: bool,
         delete_retention_ms: int,
         decompressed_bytes_max: int,
     ) -> None:
         """Prepare to clean the range from `start_offset` to `end_offset` (exclusive).
 
         `latest` maps each key in that range to its last offset, and `survivors` is the set of those
-        offsets. Records from `end_offset` on are always kept.
+        offsets. Records from `end_offset` on are always kept. Without `may_expire`, tombstones and
+        markers stay, and get no delete horizon yet.
         """
         self._latest = latest
         self._survivors = survivors
@@ -89,7 +99,9 @@ class BatchCleaner:
         self._high_watermark = high_watermark
         self._now_ms = now_ms
         self._decompressed_bytes_max = decompressed_bytes_max
+        self._may_expire = may_expire
         self._horizon_ms = min(now_ms + delete_retention_ms, INT64_MAX)
+        self._leader_epoch = NO_LEADER_EPOCH  # of the previous batch
         self.aborted: list[AbortedTransaction] = []  # those whose markers were seen and kept
 
     def clean(self, header: BatchHeader, batch: memoryview) -> Kept | None:
@@ -102,12 +114,24 @@ class BatchCleaner:
             kept = None
         else:
             kept = self._clean_records(header, batch)
+        # Epoch 0 has no former leader.
+        begins_epoch = header.leader_epoch > 0 and header.leader_epoch != self._leader_epoch
+        self._leader_epoch = header.leader_epoch
         # Readers need the last committed batch to see that they have reached the end.
         if kept is None and (
             header.next_offset == self._high_watermark or self._is_last_of_producer(header)
         ):
             return _without_records(header)
+        if kept is None and begins_epoch:
+            return _epoch_start(header)
         return kept
+
+    def _has_expired(self, header: BatchHeader) -> bool:
+        horizon_ms = header.delete_horizon_ms
+        return self._may_expire and horizon_ms is not None and horizon_ms <= self._now_ms
+
+    def _gets_horizon(self, header: BatchHeader) -> bool:
+        return self._may_expire and header.delete_horizon_ms is None
 
     def _is_last_of_producer(self, header: BatchHeader) -> bool:
         last = self._producers.get(header.producer_id)
@@ -125,13 +149,10 @@ class BatchCleaner:
         is_needless, aborted = self._transactions.end(header, batch)
         if aborted is not None:
             self.aborted.append(aborted)
-        horizon_ms = header.delete_horizon_ms
-        if not header.record_count or (
-            is_needless and horizon_ms is not None and horizon_ms <= self._now_ms
-        ):
+        if not header.record_count or (is_needless and self._has_expired(header)):
             return None
-        if not is_needless or horizon_ms is not None:
-            return Kept(batch, header.max_timestamp)
+        if not is_needless or not self._gets_horizon(header):
+            return Kept(batch, header.max_timestamp, header.last_offset)
         data = payload(batch, header)
         marker, _ = self._retain(header, data, header.base_offset)
         return _with_records(header, data, marker, self._horizon_ms)
@@ -148,18 +169,17 @@ class BatchCleaner:
         kept, has_tombstone = self._retain(header, data, self._end_offset)
         if not kept:
             return None
-        if has_tombstone and header.delete_horizon_ms is None:
+        if has_tombstone and self._gets_horizon(header):
             return _with_records(header, data, kept, self._horizon_ms)
         if len(kept) == header.record_count:
-            return Kept(batch, header.max_timestamp)
+            return Kept(batch, header.max_timestamp, header.last_offset)
         return _with_records(header, data, kept, None)
 
     def _retain(
         self, header: BatchHeader, data: bytes, end_offset: int
     ) -> tuple[list[Retained], bool]:
         """Call `scanner.retain`, which keeps all records from `end_offset` on."""
-        horizon_ms = header.delete_horizon_ms
-        keeps_tombstones = horizon_ms is None or horizon_ms > self._now_ms
+        keeps_tombstones = not self._has_expired(header)
         count, base_offset = header.record_count, header.base_offset
         try:
             return scanner.retain(
@@ -178,8 +198,8 @@ class BatchCleaner:
         ]
         if not kept:
             return None
-        has_tombstone = any(each.value is None for each in kept)
-        base_timestamp = self._horizon_ms if has_tombstone else kept[0].timestamp
+        has_horizon = self._may_expire and any(each.value is None for each in kept)
+        base_timestamp = self._horizon_ms if has_horizon else kept[0].timestamp
         base_offset = kept[0].offset
         content = bytearray()
         for each in kept:
@@ -197,7 +217,7 @@ class BatchCleaner:
             content,
             base_offset=base_offset,
             leader_epoch=NO_LEADER_EPOCH,
-            attributes=attributes | (DELETE_HORIZON_MASK if has_tombstone else 0),
+            attributes=attributes | (DELETE_HORIZON_MASK if has_horizon else 0),
             codec=Codec(header.attributes & CODEC_MASK),
             level=None,
             last_offset_delta=header.last_offset - base_offset,
@@ -208,7 +228,7 @@ class BatchCleaner:
             base_sequence=-1,
             record_count=len(kept),
         )
-        return Kept(written, max_timestamp)
+        return Kept(written, max_timestamp, header.last_offset)
 
 
 def _with_records(
@@ -244,7 +264,7 @@ def _with_records(
         base_sequence=header.base_sequence,
         record_count=len(kept),
     )
-    return Kept(batch, max_timestamp)
+    return Kept(batch, max_timestamp, header.last_offset)
 
 
 def _without_records(header: BatchHeader) -> Kept:
@@ -263,4 +283,28 @@ def _without_records(header: BatchHeader) -> Kept:
         base_sequence=header.base_sequence,
         record_count=0,
     )
-    return Kept(batch, header.max_timestamp)
+    return Kept(batch, header.max_timestamp, header.last_offset)
+
+
+def _epoch_start(header: BatchHeader) -> Kept:
+    """Build an empty batch with only the base offset and the leader epoch of `header`.
+
+    It stays for good. With a producer it would keep a marker from expiring, and with a timestamp it
+    would mislead searches by time.
+    """
+    batch = encode_batch(
+        b"",
+        base_offset=header.base_offset,
+        leader_epoch=header.leader_epoch,
+        attributes=0,
+        codec=Codec.NONE,
+        level=None,
+        last_offset_delta=0,
+        base_timestamp=NO_TIMESTAMP,
+        max_timestamp=NO_TIMESTAMP,
+        producer_id=NO_PRODUCER_ID,
+        producer_epoch=NO_PRODUCER_EPOCH,
+        base_sequence=NO_SEQUENCE,
+        record_count=0,
+    )
+    return Kept(batch, NO_TIMESTAMP, header.base_offset)

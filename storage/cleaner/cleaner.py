@@ -65,6 +65,7 @@ class Cleaning:
         end_offset: int,
         high_watermark: int,
         now_ms: int,
+        may_expire: bool,
         keys_bytes_max: int,
         step_bytes: int,
         goes_on: Callable[[int], bool],
@@ -73,10 +74,11 @@ class Cleaning:
 
         If its keys need more memory than `keys_bytes_max`, only part of it is cleaned. A step reads
         at least `step_bytes`, then calls `goes_on` from its thread with the bytes read, to ask
-        whether it may continue.
+        whether it may continue. Tombstones and markers expire only with `may_expire`.
         """
         self.log = log
         self.end_offset = end_offset  # end of the clean part after all steps
+        self.may_expire = may_expire
         self.bytes_read = 0
         self.bytes_written = 0
         self._disk = disk
@@ -116,6 +118,7 @@ class Cleaning:
             _last_batches(log, self._high_watermark),
             high_watermark=self._high_watermark,
             now_ms=self._now_ms,
+            may_expire=self.may_expire,
             delete_retention_ms=log.config.delete_retention_ms,
             decompressed_bytes_max=log.config.max_decompressed_batch_bytes,
         )
@@ -290,7 +293,7 @@ class Cleaning:
                     continue
                 kept = cleaner.clean(header, batch)
                 if kept is not None:
-                    writer.add(kept.batch, kept.max_timestamp, header.last_offset)
+                    writer.add(*kept)
                     self.bytes_written += len(kept.batch)
                 while cleaner.aborted:
                     cleaned.indexes.txn.append(cleaner.aborted.pop(0))

@@ -28,7 +28,9 @@ COMPACT = LogConfig(
 )
 
 
-def clean(disk: SimDisk, log: Log, now_ms: int, keys_bytes_max: int = 1 << 20) -> Cleaning | None:
+def clean(
+    disk: SimDisk, log: Log, now_ms: int, keys_bytes_max: int = 1 << 20, *, may_expire: bool = True
+) -> Cleaning | None:
     unstable = log.first_unstable_offset(log.log_end_offset)
     part = dirty_part(log, lambda: log.log_end_offset if unstable is None else unstable, now_ms)
     if part is None:
@@ -40,6 +42,7 @@ def clean(disk: SimDisk, log: Log, now_ms: int, keys_bytes_max: int = 1 << 20) -
         end_offset=part.end_offset,
         high_watermark=log.log_end_offset,
         now_ms=now_ms,
+        may_expire=may_expire,
         keys_bytes_max=keys_bytes_max,
         step_bytes=300,
         goes_on=lambda _: False,

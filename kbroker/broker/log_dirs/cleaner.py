@@ -2,6 +2,10 @@
 
 Source: LogCleaner. Each of `log.cleaner.threads` cleanings works on one log, in a thread. Python
 runs one thread at a time, so the thread soon gives way when the event loop has something to do.
+
+Unlike in Kafka, tombstones and transaction markers expire only while every assigned replica is in
+the ISR, and `delete.retention.ms` begins only then. A replica that missed one would keep a deleted
+key or an aborted record. Followers obey this too, since they may lead later.
 """
 
 from __future__ import annotations
@@ -20,7 +24,7 @@ from kbroker.storage.record.batch import INT64_MAX
 from kbroker.turns.driver import Turns
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Awaitable, Callable
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.partitions.table import PartitionTable
@@ -47,6 +51,7 @@ IDLE_S_MAX: Final = 0.01
 POLL_S: Final = 1.0
 BUSY_POLL_S: Final = 0.005
 FLUSHED_WITHIN_S: Final = 60.0  # or else the log's compaction is left for later
+HELD_BACK: Final = "; tombstones and markers stay until all replicas are known to be in sync"
 
 
 class Idleness(trio.abc.Instrument):
@@ -71,8 +76,15 @@ class LogCleaner:
     """Schedules and runs the compaction of a broker's logs."""
 
     def __init__(
-        self, table: PartitionTable, store: LogStore, config: BrokerConfig, clock: Clock
+        self,
+        table: PartitionTable,
+        store: LogStore,
+        config: BrokerConfig,
+        clock: Clock,
+        catch_up: Callable[[], Awaitable[bool]],
     ) -> None:
+        """`catch_up` waits for the metadata committed so far, and returns False if it cannot."""
+        self._catch_up = catch_up
         self._table = table
         self._store = store
         self._config = config
@@ -170,16 +182,18 @@ class LogCleaner:
             idleness = Idleness(self._bytes_at_once)
             cleaning = None
             if choose(partition, self._clock.wall_ms(), INT64_MAX) is not None:
+                confirmed_to = await self._confirm_isr(partition)
                 synced_to = await self._checkpoint_closed_segments(partition)
-                cleaning = self._begin(partition, idleness, choose, synced_to)
+                cleaning = self._begin(partition, idleness, choose, synced_to, confirmed_to)
             if cleaning is not None:
                 await self._carry_out(cleaning, idleness, partition)
                 log.info(
-                    "%s is compacted up to offset %d: %d bytes became %d",
+                    "%s is compacted up to offset %d: %d bytes became %d%s",
                     name,
                     cleaning.end_offset,
                     cleaning.bytes_read,
                     cleaning.bytes_written,
+                    "" if cleaning.may_expire else HELD_BACK,
                 )
         except CleaningAborted:
             log.debug("%s has changed while it was compacted", name)
@@ -197,6 +211,17 @@ class LogCleaner:
         finally:
             del self._cleaned[cleaned]
         return False
+
+    async def _confirm_isr(self, partition: Partition) -> int:
+        """Return an offset below which each member of `partition.isr` has all records from now on.
+
+        A follower learns the high watermark from the leader and the ISR from the controller, so it
+        may not know yet that records were committed without one of the replicas.
+        """
+        high_watermark = partition.high_watermark
+        if _knows_isr(partition) or (_are_all_in_sync(partition) and await self._catch_up()):
+            return high_watermark
+        return 0
 
     async def _checkpoint_closed_segments(self, partition: Partition) -> int:
         """Move the stored recovery point behind the closed segments, and return where they end.
@@ -251,7 +276,12 @@ class LogCleaner:
         return max(config.log_cleaner_io_buffer_size // 2, int(in_time)) // self._threads
 
     def _begin(
-        self, partition: Partition, idleness: Idleness, choose: Choose, limit: int
+        self,
+        partition: Partition,
+        idleness: Idleness,
+        choose: Choose,
+        limit: int,
+        confirmed_to: int,
     ) -> Cleaning | None:
         directory = self._store.directory_of(partition.log)
         if directory is None:
@@ -263,11 +293,13 @@ class LogCleaner:
             return None
         config = self._config
         memory = config.log_cleaner_dedupe_buffer_size / self._threads
+        is_confirmed = _knows_isr(partition) or part.end_offset <= confirmed_to
         return directory.clean(
             partition.log,
             part,
             now_ms + self.advanced_ms,
             high_watermark=partition.high_watermark,
+            may_expire=is_confirmed and _are_all_in_sync(partition),
             keys_bytes_max=int(memory * config.log_cleaner_io_buffer_load_factor),
             step_bytes=min(idleness.bytes_max, STEP_BYTES_MAX),
             goes_on=idleness.lasts,
@@ -288,6 +320,11 @@ class LogCleaner:
                 if self._store.is_moving(partition):
                     # The copy may already have a value, and would miss its removed tombstone.
                     raise CleaningAborted
+                if cleaning.may_expire and not _are_all_in_sync(partition):
+                    # So may a new replica. Begin again at once, or a flapping ISR would abort
+                    # every attempt.
+                    self._is_one_done.set()
+                    raise CleaningAborted
         finally:
             trio.lowlevel.remove_instrument(idleness)
             steps.close()  # removes files not yet swapped in
@@ -298,6 +335,14 @@ class LogCleaner:
         self._free_at = max(self._free_at, now)
         self._free_at += count / self._config.log_cleaner_io_max_bytes_per_second
         await trio.sleep_until(self._free_at)
+
+
+def _knows_isr(partition: Partition) -> bool:
+    return partition.is_leader or not partition.is_replicated
+
+
+def _are_all_in_sync(partition: Partition) -> bool:
+    return not partition.is_replicated or set(partition.replicas) <= set(partition.isr)
 
 
 def _due_part(partition: Partition, now_ms: int, limit: int) -> DirtyPart | None:

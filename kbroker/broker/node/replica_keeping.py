@@ -18,6 +18,7 @@ from kbroker.broker.replication.fetchers import Fetchers
 from kbroker.broker.replication.isr_changes import IsrChanges
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
+from .metadata_barrier import MetadataBarrier
 from .publisher import Publisher
 
 if TYPE_CHECKING:
@@ -121,5 +122,7 @@ def create_replica_keeping(
             flusher.request,
             lambda: publisher.open_awaiting_space(image),
         ),
-        cleaner=LogCleaner(table, store, config, clock),
+        cleaner=LogCleaner(
+            table, store, config, clock, MetadataBarrier(channel, node.controller).wait
+        ),
     )

@@ -14,6 +14,7 @@ from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.broker.partitions.partition import NO_LEADER_EPOCH
 from kbroker.broker.requests.leaders import current_leader, leader_endpoints
 from kbroker.broker.requests.nearest_replica import nearest_replica
+from kbroker.storage.cleaner.epoch_starts import read_past_epoch_starts
 from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.errors import OffsetOutOfRange, StorageError
 from kbroker.storage.log.reader import aborted_transactions
@@ -251,12 +252,18 @@ class FetchReader:
         ):
             want.has_read_all = True
             return answer
-        found = log.read(
-            want.fetch_offset,
-            min(want.bytes_max, left),
-            end_offset=end_offset,
-            min_one=self.bytes_read == 0,
-        )
+        bytes_max, min_one = min(want.bytes_max, left), self.bytes_read == 0
+        if self.replica_id >= 0:
+            found = log.read(want.fetch_offset, bytes_max, end_offset=end_offset, min_one=min_one)
+        else:
+            found = read_past_epoch_starts(
+                log,
+                want.fetch_offset,
+                bytes_max,
+                end_offset=end_offset,
+                high_watermark=partition.high_watermark,
+                min_one=min_one,
+            )
         if found.records is not None:
             answer.records = found.records
             if self.isolation_level == READ_COMMITTED:

@@ -22,6 +22,7 @@ from kbroker.storage import file_names
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.cleaner.cleanable_offsets import dirty_part
 from kbroker.storage.cleaner.cleaner import KEY_BYTES, Cleaning
+from kbroker.storage.cleaner.epoch_starts import read_past_epoch_starts
 from kbroker.storage.errors import CleaningAborted, CorruptBatch, DiskFull
 from kbroker.storage.log.flush import flush
 from kbroker.storage.log.lifecycle import close, delete
@@ -32,7 +33,7 @@ from kbroker.storage.log.timestamp_search import (
     offset_of_max_timestamp,
 )
 from kbroker.storage.log.truncation import restart, truncate_to, truncation
-from kbroker.storage.record.any_format import header_of, records
+from kbroker.storage.record.any_format import batches, header_of, records
 from kbroker.storage.record.batch import BatchHeader, Record
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
 from kbroker.storage.record.compression import Codec
@@ -59,6 +60,7 @@ def first_six(disk: SimDisk, log: Log, goes_on: Callable[[int], bool]) -> Cleani
         end_offset=6,
         high_watermark=log.log_end_offset,
         now_ms=NOW_MS,
+        may_expire=True,
         keys_bytes_max=1 << 20,
         step_bytes=300,
         goes_on=goes_on,
@@ -237,7 +239,9 @@ def test_a_power_loss_at_any_point_of_compaction_loses_no_committed_value(seed: 
 # Single cases
 
 
-def write(log: Log, *records: tuple[bytes | None, bytes | None], producer_id: int = -1) -> None:
+def write(
+    log: Log, *records: tuple[bytes | None, bytes | None], producer_id: int = -1, epoch: int = 0
+) -> None:
     """Append each record in its own batch, transactionally if there is a producer id."""
     for sequence, (key, value) in enumerate(records):
         batch = build_batch(
@@ -250,17 +254,19 @@ def write(log: Log, *records: tuple[bytes | None, bytes | None], producer_id: in
         append_batch(
             log,
             memoryview(bytearray(batch)),
-            leader_epoch=0,
+            leader_epoch=epoch,
             now_ms=NOW_MS,
             origin=Origin.COORDINATOR,
         )
 
 
-def end(log: Log, producer_id: int, *, is_commit: bool) -> None:
+def end(log: Log, producer_id: int, *, is_commit: bool, epoch: int = 0) -> None:
     marker = build_marker(
         producer_id, 0, is_commit=is_commit, coordinator_epoch=0, timestamp=NOW_MS
     )
-    append_batch(log, memoryview(marker), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    append_batch(
+        log, memoryview(marker), leader_epoch=epoch, now_ms=NOW_MS, origin=Origin.COORDINATOR
+    )
 
 
 @pytest.mark.parametrize(
@@ -345,6 +351,78 @@ def test_a_marker_is_removed_only_after_its_records_are_gone_and_delete_retentio
     assert indexed == [1, 0, 0, 0]
 
 
+def test_delete_retention_ms_begins_and_ends_only_in_a_compaction_that_may_expire() -> None:
+    disk = new_disk()
+    log = open_old(disk, [OldRecord(0, NOW_MS, b"old", None)])
+    write(log, (b"a", None))
+    end(log, 7, is_commit=False)
+    log.roll(NOW_MS)
+    for hours, may_expire, expected in (
+        (0, False, [0, 1, 2]),
+        (2, True, [0, 1, 2]),
+        (4, False, [0, 1, 2]),
+        (4, True, []),
+    ):
+        log.cleaned_to = None
+        assert clean(disk, log, NOW_MS + hours * HOUR_MS, may_expire=may_expire)
+        assert left(log) == expected
+
+
+def test_each_later_leader_epoch_keeps_one_empty_batch_that_holds_back_no_marker() -> None:
+    disk = new_disk()
+    log = open_at(disk, COMPACT)
+    write(log, (b"a", b"1"), (b"a", b"2"))
+    write(log, (b"a", b"3"), (b"a", b"4"), epoch=1)
+    write(log, (b"a", b"5"), producer_id=7, epoch=3)
+    end(log, 7, is_commit=False, epoch=4)
+    write(log, (b"b", b"1"), (b"a", b"6"), (b"a", b"7"), epoch=5)
+    log.roll(NOW_MS)
+    assert log.remove_expired_producers(NOW_MS + 48 * HOUR_MS) == 1
+    for hours in range(4):
+        log.cleaned_to = None
+        assert clean(disk, log, NOW_MS + hours * HOUR_MS)
+    headers = map(header_of, log.batches(0))
+    assert [(each.base_offset, each.leader_epoch, each.record_count) for each in headers] == [
+        (2, 1, 0),
+        (4, 3, 0),
+        (5, 4, 0),
+        (6, 5, 1),
+        (8, 5, 1),
+    ]
+    assert not log.segments.first.indexes.txn.records()
+    assert offset_for_timestamp(log, NOW_MS).offset == offset_of_max_timestamp(log).offset == 6
+
+
+@pytest.mark.parametrize("max_bytes", [1, 150, 1 << 20])
+@pytest.mark.parametrize("segment_bytes", [250, 1 << 20])
+def test_a_consumer_is_sent_no_empty_epoch_start_but_the_one_at_the_high_watermark(
+    max_bytes: int, segment_bytes: int
+) -> None:
+    disk = new_disk()
+    log = open_at(disk, replace(COMPACT, segment_bytes=segment_bytes))
+    for epoch, keys in enumerate(["x", "x", "x", "xab", "c", "x", "xx", "x", "xdx"], 1):
+        write(log, *[(key.encode(), b"") for key in keys], epoch=epoch)
+    write(log, (None, b""), epoch=10)
+    log.roll(NOW_MS)
+    assert clean(disk, log, NOW_MS)
+    end_offset = log.log_end_offset
+    for first in range(end_offset):
+        offset, sent = first, []
+        while offset < end_offset:
+            found = read_past_epoch_starts(
+                log,
+                offset,
+                max_bytes,
+                end_offset=end_offset,
+                high_watermark=end_offset,
+                min_one=True,
+            )
+            for header, _ in batches(memoryview(found.records.read()), partial_tail=True):
+                sent.append(header.base_offset)
+                offset = header.next_offset
+        assert sent == [each for each in (*left(log), end_offset - 1) if each >= first]
+
+
 def test_a_compacted_segment_keeps_the_witness_of_its_transaction_index() -> None:
     disk = new_disk()
     log = open_at(disk, COMPACT)
@@ -369,11 +447,11 @@ def test_records_without_a_key_are_removed_when_their_range_is_compacted() -> No
     assert left(log) == [1, 2, 4]
 
 
-def open_old(disk: SimDisk, *batches: list[OldRecord]) -> Log:
+def open_old(disk: SimDisk, *old_batches: list[OldRecord]) -> Log:
     """Open a log of compressed format 1 batches, and roll it."""
     disk.make_dir("/data/t-0")
     file = disk.open(f"/data/t-0/{file_names.file_name(0, file_names.LOG)}", create=True)
-    for batch in batches:
+    for batch in old_batches:
         file.append(wrapped(1, Codec.GZIP, batch))
     log = open_at(disk, COMPACT)
     log.roll(NOW_MS)
@@ -707,6 +785,7 @@ def test_producer_state_survives_compaction_followed_by_truncation_of_its_last_b
         end_offset=2,
         high_watermark=2,
         now_ms=NOW_MS,
+        may_expire=True,
         keys_bytes_max=1 << 20,
         step_bytes=300,
         goes_on=lambda _: False,

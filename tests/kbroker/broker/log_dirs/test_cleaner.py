@@ -9,7 +9,7 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.broker.log_dirs.cleaner import Idleness, LogCleaner
+from kbroker.broker.log_dirs.cleaner import Idleness
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until, until_async
 from kbroker.config.parsers.topic_spec import TopicSpec
@@ -24,8 +24,10 @@ from kbroker.wire.messages.offset_commit import (
     OffsetCommitResponse,
 )
 from tests.kbroker.broker.context import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
+from tests.kbroker.broker.log_dirs.cleaners import cleaner_of
 from tests.kbroker.broker.partitions.topic_logs import new_topic_logs
 from tests.sim.simulator.broker import DATA, Machine
+from tests.storage.compacting import left
 
 if TYPE_CHECKING:
     from kbroker.storage.log_dir.log_dir import LogDir
@@ -114,7 +116,7 @@ async def test_a_deleted_key_does_not_reappear_after_a_truncation_during_compact
 
     append(b"other", *9 * [bytes(400)])
     await nursery.start(rig.flusher.run)
-    nursery.start_soon(LogCleaner(rig.table, rig.store, rig.config, rig.clock).run)
+    nursery.start_soon(cleaner_of(rig).run)
     for _ in range(turns):
         await trio.lowlevel.checkpoint()
     truncate_to(partition.log, 5, NOW_MS)
@@ -146,9 +148,32 @@ async def test_segments_that_roll_while_the_recovery_point_is_stored_are_not_com
     append()
     monkeypatch.setattr(rig.store, "write_offset_checkpoints", write_and_append)
     await nursery.start(rig.flusher.run)
-    cleaner = LogCleaner(rig.table, rig.store, rig.config, rig.clock)
+    cleaner = cleaner_of(rig)
     assert await cleaner.clean_now(partition, is_forced=True)
     assert (partition.log.cleaned_to, partition.log.segments.active.base_offset) == (4, 8)
+
+
+async def test_a_running_compaction_removes_no_tombstone_once_a_replica_is_added(
+    autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
+) -> None:
+    configs = {"cleanup.policy": "compact", "delete.retention.ms": "0"}
+    rig = await new_topic_logs({**configs, "internal.segment.bytes": "1000"})
+    partition, cleaner = rig.partition, cleaner_of(rig)
+    for key, value in ((b"deleted", None), (b"a", bytes(600)), (b"b", bytes(600))):
+        batch = build_batch([NewRecord(NOW_MS, key, value)])
+        partition.append(memoryview(batch), NOW_MS, Origin.COORDINATOR)
+    await nursery.start(rig.flusher.run)
+    assert await cleaner.clean_now(partition, is_forced=True)  # which sets the delete horizon
+
+    async def add_replica() -> None:
+        while partition.log.swapped_in is None:
+            await trio.lowlevel.checkpoint()
+        partition.replicas = [*partition.replicas, 2]
+
+    nursery.start_soon(add_replica)
+    assert not await cleaner.clean_now(partition, is_forced=True)
+    assert await cleaner.clean_now(partition, is_forced=True)
+    assert left(partition.log) == [0, 1, 2]
 
 
 async def test_compaction_continues_in_its_thread_while_the_broker_is_idle(

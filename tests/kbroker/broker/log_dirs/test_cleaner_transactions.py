@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from kbroker.broker.log_dirs.cleaner import LogCleaner
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.record.batch import records
 from kbroker.storage.record.builder import NewRecord, build_batch
 from tests.kbroker.broker.broker_parts import NOW_MS
+from tests.kbroker.broker.log_dirs.cleaners import cleaner_of
 from tests.kbroker.broker.partitions.topic_logs import let_time_pass_until, new_topic_logs
 
 
@@ -26,7 +26,7 @@ async def test_compaction_keeps_the_committed_value_of_a_key_that_an_open_transa
     append(b"key", b"open", producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
     append(b"other", b"last")
     nursery.start_soon(rig.flusher.run)
-    nursery.start_soon(LogCleaner(rig.table, rig.store, rig.config, rig.clock).run)
+    nursery.start_soon(cleaner_of(rig).run)
     await let_time_pass_until(lambda: "is compacted" in caplog.text)
 
     kept = [each.value.strip() for batch in rig.partition.log.batches(0) for each in records(batch)]

@@ -1,0 +1,120 @@
+"""Compaction while a replica is away: it must end up with the same keys as the others."""
+
+import pytest
+import trio
+
+from kbroker.compat.kit import request_for
+from kbroker.storage.record.any_format import batches, records
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.wire.messages.produce import ProduceResponse
+from tests.sim.simulator.cluster import simulate
+
+from . import replicated
+from .replicated import CONTROLLER, TOPIC, apart, ask, in_sync, led, log_of, reassign
+from .several import start
+
+
+def settings(node_id):
+    return {
+        **apart(node_id),
+        "log.cleanup.policy": "compact",
+        "log.roll.ms": "1000",
+        "log.cleaner.backoff.ms": "500",
+        "log.cleaner.min.cleanable.ratio": "0",
+        "log.cleaner.delete.retention.ms": "1000",
+        "replica.lag.time.max.ms": "3000",
+    }
+
+
+async def create_on(cluster, replicas):
+    await cluster.ready()
+    await replicated.create_on(cluster, replicas)
+    await trio.sleep(0.5)
+
+
+async def write(cluster, leader, key, value, acks=-1):
+    batch = build_batch([NewRecord(cluster.node(leader).clock.wall_ms(), key, value)])
+    request = request_for.produce(TOPIC, batch, acks=acks, timeout_ms=20_000)
+    (topic,) = (await ask(cluster, leader, request, ProduceResponse)).responses
+    assert not topic.partition_responses[0].error_code
+
+
+async def compact_often(cluster, leader):
+    """Have the log compacted often enough for a tombstone to expire."""
+    for _ in range(5):
+        await trio.sleep(1.5)
+        await write(cluster, leader, b"filler", b"")
+    await trio.sleep(1)
+
+
+def values(cluster, *node_ids):
+    """Return the values of `key` in each node's log."""
+    return [
+        [
+            each.value
+            for _, batch in batches(memoryview(log_of(cluster.node(node_id))))
+            for each in records(batch)
+            if each.key == b"key"
+        ]
+        for node_id in node_ids
+    ]
+
+
+@pytest.mark.parametrize("is_stale", [False, True], ids=["informed", "stale-follower"])
+def test_a_tombstone_expires_on_no_replica_until_the_one_that_was_away_has_it(is_stale):
+    async def story(cluster):
+        await create_on(cluster, [1, 2, 3])
+        await write(cluster, 1, b"key", b"deleted")
+        if is_stale:  # it goes on fetching, and believes that all are in sync
+            cluster.network.cut([2], [CONTROLLER])
+        cluster.node(3).kill()
+        await write(cluster, 1, b"key", None)
+        for _ in range(2):
+            await compact_often(cluster, 1)
+        assert values(cluster, 1, 2, 3) == [[None], [None], [b"deleted"]]
+
+        cluster.network.heal()
+        await start(cluster, 3)
+        await in_sync(cluster, 1, 3)
+        await compact_often(cluster, 1)
+        assert values(cluster, 1, 2, 3) == [[], [], []]
+
+    simulate(story, nodes=CONTROLLER, settings=settings, limit_s=120)
+
+
+def test_a_tombstone_waits_for_a_replica_that_is_being_added_until_that_is_cancelled():
+    async def story(cluster):
+        await create_on(cluster, [1])
+        cluster.node(2).kill()
+        assert not await reassign(cluster, 1, [1, 2])
+        await write(cluster, 1, b"key", None)
+        await compact_often(cluster, 1)
+        assert values(cluster, 1) == [[None]]
+
+        assert not await reassign(cluster, 1, None)
+        await compact_often(cluster, 1)
+        assert values(cluster, 1) == [[]]
+
+    simulate(story, nodes=CONTROLLER, settings=settings, limit_s=120)
+
+
+def test_a_former_leader_truncates_behind_a_leader_that_has_copied_a_compacted_log():
+    async def story(cluster):
+        await create_on(cluster, [1, 2])
+        await write(cluster, 1, b"key", b"committed")
+        cluster.network.cut([1], [2])
+        await write(cluster, 1, b"key", b"uncommitted", acks=1)
+        cluster.node(1).kill()
+        await led(cluster, 2, by=2)
+        cluster.network.heal()
+        await compact_often(cluster, 2)  # which removes the first records of the new epoch
+        assert not await reassign(cluster, 2, [3, 1, 2])
+        await in_sync(cluster, 2, 2)
+        cluster.node(2).stop()
+        await led(cluster, 3, by=3)
+
+        await start(cluster, 1)
+        await in_sync(cluster, 3, 2)
+        assert values(cluster, 1, 3) == [[b"committed"]] * 2
+
+    simulate(story, nodes=CONTROLLER, settings=settings, limit_s=120)
