@@ -1,6 +1,9 @@
 """The keys that Bitnami's image derives from its variables for users, passwords and TLS.
 
 They are defaults: a key that is set in any other way wins. Source: the image's libkafka.sh.
+
+Beyond loopback, no user gets the image's well-known password unless a variable has it. Until the
+keys are written, a password that no variable gives is the empty string.
 """
 
 from __future__ import annotations
@@ -8,15 +11,19 @@ from __future__ import annotations
 import logging
 import os
 import re
+import secrets
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.network.local_hosts import is_loopback
 from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.config import ConfigError
 from kbroker.config.files.listener_texts import (
     VOTERS,
     controller_name,
     entries,
+    host_of,
     inter_broker_name,
+    name_of,
     protocols_in_use,
 )
 from kbroker.security.authentication.sasl.jaas import LoginModule
@@ -38,8 +45,13 @@ _PASSWORD_DEFAULT: Final = "bitnami"
 log = logging.getLogger("kbroker")
 
 
-def with_bitnami(keys: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:
-    """Return the keys with those that the image would add. Raises ConfigError."""
+def with_bitnami(
+    keys: Mapping[str, str], environment: Mapping[str, str], host: str | None = None
+) -> dict[str, str]:
+    """Return the keys with those that the image would add. Raises ConfigError.
+
+    `host` is that to which an option will move a listener.
+    """
     keys = {key: _mounted(text) for key, text in keys.items()}
     variables, protocols = _Variables(environment), protocols_in_use(keys)
     added: dict[str, str] = {}
@@ -48,7 +60,8 @@ def with_bitnami(keys: Mapping[str, str], environment: Mapping[str, str]) -> dic
     if with_tls := [name for name, protocol in protocols.items() if protocol.endswith("SSL")]:
         added |= _tls(keys, variables, with_tls)
     if with_sasl := [name for name, protocol in protocols.items() if protocol.startswith("SASL_")]:
-        added |= _sasl(keys, variables, with_sasl)
+        is_local = all(map(is_loopback, [*_hosts(keys, with_sasl), host or "localhost"]))
+        added |= _sasl(keys, variables, with_sasl, is_local=is_local)
     return added | keys
 
 
@@ -64,7 +77,7 @@ class _Variables:
         return self._environment.get(f"KAFKA_{name}", "").strip()
 
     def login(self, role: str, user: str) -> tuple[str, str]:
-        return self[f"{role}_USER"] or user, self[f"{role}_PASSWORD"] or _PASSWORD_DEFAULT
+        return self[f"{role}_USER"] or user, self[f"{role}_PASSWORD"]
 
     def clients(self) -> dict[str, str]:
         """Return the clients' passwords by user, or nothing if no variable names any."""
@@ -72,9 +85,9 @@ class _Variables:
         passwords = self["CLIENT_PASSWORDS"] or self["BROKER_PASSWORD"]
         if not (users or passwords):
             return {}
-        lists = (users or "user", passwords or _PASSWORD_DEFAULT)
+        names, texts = (re.findall(r"[^,;\s]+", each) for each in (users or "user", passwords))
         try:
-            return dict(zip(*(re.findall(r"[^,;\s]+", each) for each in lists), strict=True))
+            return dict(zip(names, texts or [""], strict=True))
         except ValueError:
             raise ConfigError(
                 "KAFKA_CLIENT_PASSWORDS must have one password for each of KAFKA_CLIENT_USERS. "
@@ -112,7 +125,9 @@ def _tls(keys: Mapping[str, str], variables: _Variables, listeners: list[str]) -
     return added
 
 
-def _sasl(keys: Mapping[str, str], variables: _Variables, listeners: list[str]) -> dict[str, str]:
+def _sasl(
+    keys: Mapping[str, str], variables: _Variables, listeners: list[str], *, is_local: bool
+) -> dict[str, str]:
     added = {_MECHANISMS: ",".join((PLAIN, *SCRAM_BY_NAME))}
     path = keys.get(_JAAS_FILE) or _find("kafka_jaas.conf")
     # Many files name the image's own JAAS file in KAFKA_OPTS, which later images do not write.
@@ -121,9 +136,9 @@ def _sasl(keys: Mapping[str, str], variables: _Variables, listeners: list[str]) 
     named = variables.clients()
     # The image's well-known user is only for those who have set up no logins themselves.
     has_own = path or _has(keys, ".sasl.jaas.config", _SCRAM_USERS) or _lacks_plain(keys, listeners)
-    clients = named or ({} if has_own else {"user": _PASSWORD_DEFAULT})
+    clients = named or ({} if has_own else {"user": ""})
     scram: dict[tuple[str, str], str] = {}
-    with_default = set()
+    unset: set[str] = set()  # the variables whose default password lets somebody in
     for name in listeners if clients else ():
         prefix, own, users = f"listener.name.{name.lower()}.", None, clients
         if name == controller_name(keys):
@@ -133,8 +148,11 @@ def _sasl(keys: Mapping[str, str], variables: _Variables, listeners: list[str]) 
         elif name == inter_broker_name(keys):
             own = variables.login("INTER_BROKER", "user")
             added["sasl.mechanism.inter.broker.protocol"] = PLAIN
-            if own[0] in clients and not variables["INTER_BROKER_PASSWORD"]:
-                own = own[0], clients[own[0]]
+            if own[1] and not (named or is_local):
+                users = {}
+            own = own[0], own[1] or users.get(own[0], "")
+        if own and not (own[1] or own[0] in users or is_local) and _is_alone(keys):
+            own = own[0], secrets.token_urlsafe()  # which no other node has to know
         merged = added | dict(keys)
         role = "controller" if name == controller_name(keys) else "inter.broker"
         for mechanism in entries(merged.get(prefix + _MECHANISMS) or merged[_MECHANISMS]):
@@ -148,15 +166,35 @@ def _sasl(keys: Mapping[str, str], variables: _Variables, listeners: list[str]) 
                 continue
             if is_ours:
                 added[key] = _module(mechanism, own, logins)
-            with_default |= {user for user in logins if logins[user] == _PASSWORD_DEFAULT}
+            of_node = f"KAFKA_{role.upper().replace('.', '_')}_PASSWORD"
+            lacking = (user for user, password in logins.items() if not password)
+            unset |= {"KAFKA_CLIENT_PASSWORDS" if user in users else of_node for user in lacking}
     if scram:
         added[_SCRAM_USERS] = ",".join(_scram_entries(scram))
-    if with_default:
-        log.warning(
-            "as in Bitnami's image, these users have its default password: %s",
-            ", ".join(sorted(with_default)),
-        )
+    if names := " and ".join(sorted(unset)):
+        if not is_local:
+            raise ConfigError(
+                "Anybody who reaches this node could log in with the default password of Bitnami's "
+                f"image. Set {names}. To keep that password, give the value {_PASSWORD_DEFAULT}."
+            )
+        log.warning("as in Bitnami's image, the default password is used for %s", names)
     return added
+
+
+def _hosts(keys: Mapping[str, str], listeners: list[str]) -> list[str]:
+    """Return the hosts of these listeners. A broker without a controller has only the voters'."""
+    own = {name_of(each): [each] for each in entries(keys.get("listeners", ""))}
+    own.setdefault(controller_name(keys), _quorum(keys))
+    return [host_of(each) for name in listeners for each in own.get(name) or [""]]
+
+
+def _quorum(keys: Mapping[str, str]) -> list[str]:
+    return entries(keys.get(VOTERS) or keys.get("controller.quorum.bootstrap.servers", ""))
+
+
+def _is_alone(keys: Mapping[str, str]) -> bool:
+    """Return whether the node is a broker and the only controller."""
+    return len(_quorum(keys)) <= 1 and len(entries(keys.get("process.roles", ""))) != 1
 
 
 def _lacks_plain(keys: Mapping[str, str], listeners: list[str]) -> bool:
@@ -167,15 +205,15 @@ def _lacks_plain(keys: Mapping[str, str], listeners: list[str]) -> bool:
 
 
 def _module(mechanism: str, own: tuple[str, str] | None, logins: Mapping[str, str]) -> str:
-    options = {} if own is None else {"username": own[0], "password": own[1]}
+    options = {} if own is None else {"username": own[0], "password": own[1] or _PASSWORD_DEFAULT}
     if mechanism == PLAIN:
-        options |= {f"user_{user}": password for user, password in logins.items()}
+        options |= {f"user_{user}": text or _PASSWORD_DEFAULT for user, text in logins.items()}
     return LoginModule(LOGIN_MODULES[mechanism], options).text()
 
 
 def _scram_entries(passwords: Mapping[tuple[str, str], str]) -> Iterator[str]:
     for (mechanism, user), password in passwords.items():
-        yield f'{mechanism}=[name="{user}",password="{password}"]'
+        yield f'{mechanism}=[name="{user}",password="{password or _PASSWORD_DEFAULT}"]'
 
 
 def _has(keys: Mapping[str, str], *endings: str) -> bool:

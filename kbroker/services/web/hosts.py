@@ -12,6 +12,7 @@ from ipaddress import ip_address
 from typing import Final
 
 from kbroker.common.inputs import UserError
+from kbroker.common.network.local_hosts import is_loopback
 
 _HEADER: Final = re.compile(r"(?:\[([^]]+)]|([^:]+))(?::\d+)?")
 _WORD: Final = re.compile(r"[a-z0-9_-]+")
@@ -48,10 +49,6 @@ def parse_names(text: str) -> tuple[str, ...]:
             )
         names.append(name)
     return tuple(names)
-
-
-def is_loopback(host: str) -> bool:
-    return host.lower() == "localhost" or (_is_address(host) and ip_address(host).is_loopback)
 
 
 def _is_address(host: str) -> bool:

@@ -10,12 +10,13 @@ import trio
 
 from kbroker.common.inputs import UserError, address_text
 from kbroker.common.network.binding import bind_sockets, failure_text, is_wildcard
+from kbroker.common.network.local_hosts import is_loopback
 from kbroker.harness.control.accepting import serve_socket
 from kbroker.local.cluster.layout import HOST, dialled_host
 
 from .connection import serve_connection
 from .connection_quota import CONNECTIONS_MAX, ConnectionQuota
-from .hosts import Hosts, is_loopback, parse_names
+from .hosts import Hosts, parse_names
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp

@@ -6,7 +6,7 @@ import logging
 import os
 from typing import TYPE_CHECKING
 
-from kbroker.common.inputs import UserError
+from kbroker.common.inputs import UserError, parse_address
 from kbroker.config import ConfigError
 from kbroker.config.files.properties import load_properties, warn_of_quotes
 from kbroker.local.cluster.layout import is_of_one_node
@@ -62,7 +62,9 @@ def configured_keys(arguments: argparse.Namespace) -> tuple[dict[str, str], Envi
         if environment.is_for_bitnami and not is_secure and SECURE_DIR not in keys:
             from kbroker.local.variables.bitnami import with_bitnami
 
-            keys = with_bitnami(keys, os.environ)
+            listen = getattr(arguments, "listen", None)
+            host = listen and (parse_address(listen, "--listen")[0] or "0.0.0.0")
+            keys = with_bitnami(keys, os.environ, host)
     except ConfigError as error:
         raise UserError(str(error)) from error
     return keys, environment

@@ -156,7 +156,7 @@ SASL = {
 }
 
 
-def test_bitnamis_users_are_set_for_the_listeners_of_their_role(config, tmp_path, caplog):
+def test_bitnamis_users_are_set_for_the_listeners_of_their_role(config, tmp_path):
     (tmp_path / "secret").write_text("3\n")
     found = config(
         **SASL,
@@ -164,6 +164,7 @@ def test_bitnamis_users_are_set_for_the_listeners_of_their_role(config, tmp_path
         CLIENT_PASSWORDS='1;"2',
         INTER_BROKER_USER="i",
         INTER_BROKER_PASSWORD_FILE=f"{tmp_path}/secret",
+        CONTROLLER_PASSWORD="4",
         CFG_SASL_ENABLED_MECHANISMS="PLAIN,SCRAM-SHA-512",
     )
     clients = {"user_a": "1", "user_b": '"2'}
@@ -171,14 +172,56 @@ def test_bitnamis_users_are_set_for_the_listeners_of_their_role(config, tmp_path
     assert options(found, "in") == clients | {"username": "i", "password": "3", "user_i": "3"}
     assert options(found, "controller") == {
         "username": "controller_user",
-        "password": "bitnami",
-        "user_controller_user": "bitnami",
+        "password": "4",
+        "user_controller_user": "4",
     }
     assert re.findall(r'(\d+)=\[name="(\w+)"', found.kbroker_scram_users) == [
         ("512", "a"),
         ("512", "b"),
     ]
-    assert caplog.messages[-1].endswith("default password: controller_user")
+
+
+CLIENT = {"CLIENT_USERS": "a", "CLIENT_PASSWORDS": "1"}
+CLUSTER = {"CFG_CONTROLLER_QUORUM_VOTERS": VOTERS, "CFG_PROCESS_ROLES": "broker,controller"}
+ON_LOOPBACK = SASL | {"CFG_LISTENERS": "OUT://localhost:1,IN://[::1]:2,CONTROLLER://127.0.0.1:3"}
+
+
+@pytest.mark.parametrize(
+    ("variables", "missing"),
+    [
+        ({}, "KAFKA_CLIENT_PASSWORDS"),
+        ({"CLIENT_USERS": "a"}, "KAFKA_CLIENT_PASSWORDS"),
+        (CLIENT | CLUSTER, "KAFKA_CONTROLLER_PASSWORD and KAFKA_INTER_BROKER_PASSWORD"),
+        (CLIENT | CLUSTER | {"INTER_BROKER_PASSWORD": "2"}, "KAFKA_CONTROLLER_PASSWORD"),
+    ],
+)
+def test_beyond_loopback_bitnamis_default_password_must_be_asked_for(config, variables, missing):
+    with pytest.raises(UserError, match=rf"Set {missing}\."):
+        config(**SASL, **variables)
+    asked = {name.removeprefix("KAFKA_"): "bitnami" for name in missing.split(" and ")}
+    assert 'bitnami"' in str(config(**SASL, **variables, **asked).static)
+
+
+def test_bitnamis_default_password_is_refused_if_an_option_leaves_loopback(config):
+    with pytest.raises(UserError, match="Set KAFKA_CLIENT_PASSWORDS"):
+        config("--listen=0.0.0.0:5", **ON_LOOPBACK)
+
+
+@pytest.mark.parametrize("quorum", [{}, CLUSTER | {"CFG_CONTROLLER_QUORUM_VOTERS": "1@k1:3"}])
+def test_a_single_bitnami_node_logs_in_to_itself_with_a_random_password(config, quorum):
+    first, second = (config(**SASL, **CLIENT, **quorum) for _ in range(2))
+    assert 'bitnami"' not in str(first.static)
+    for listener, user in (("in", "user"), ("controller", "controller_user")):
+        found = options(first, listener)
+        assert found["password"] == found[f"user_{user}"] != options(second, listener)["password"]
+
+
+def test_bitnamis_default_user_is_left_out_if_only_the_nodes_log_in(config):
+    protocols = "OUT:PLAINTEXT,IN:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"
+    variables = SASL | {"CFG_LISTENER_SECURITY_PROTOCOL_MAP": protocols}
+    found = config(**variables, **CLUSTER, INTER_BROKER_USER="i", INTER_BROKER_PASSWORD="2")
+    assert options(found, "in") == {"username": "i", "password": "2", "user_i": "2"}
+    assert not found.kbroker_scram_users
 
 
 @pytest.mark.parametrize(("explicit", "expected"), [("broker", "broker"), ("", "client")])
@@ -202,7 +245,7 @@ def test_bitnami_needs_a_password_for_each_user(config):
 
 
 def test_bitnamis_default_user_exists_only_without_other_logins(config, tmp_path):
-    assert options(config(**SASL), "out") == {"user_user": "bitnami"}
+    assert options(config(**ON_LOOPBACK), "out") == {"user_user": "bitnami"}
     own = config(**SASL, CFG_LISTENER_NAME_IN_PLAIN_SASL_JAAS_CONFIG=f"{PLAIN};")
     lost = config(**SASL, OPTS=f"-Djava.security.auth.login.config={tmp_path}/opt/lost")
     (tmp_path / "kafka_jaas.conf").touch()
