@@ -23,6 +23,7 @@ _ALGORITHMS: Final = {  # by key type and curve
     ("OKP", "Ed25519"): ("EdDSA",),
     ("OKP", "Ed448"): ("EdDSA",),
 }
+_NUMBERS: Final = ("n", "e", "x", "y")
 _COORDINATE_BYTES: Final = {"P-256": 32, "P-384": 48, "P-521": 66}
 _MALFORMED: Final = (ValueError, TypeError, KeyError, OverflowError, jwt.PyJWTError)
 
@@ -46,8 +47,11 @@ def signing_keys(content: bytes, key_name: str) -> list[SigningKey]:
     """
     keys = []
     skipped: dict[int, list[str]] = {logging.WARNING: [], logging.INFO: []}
+    taken: set[tuple[str, str]] = set()
     for number, entry in enumerate(_entries(content), 1):
         found = _signing_key(entry)
+        if isinstance(found, SigningKey):
+            found = _without_taken(found, taken)
         if isinstance(found, SigningKey):
             keys.append(found)
         else:  # RFC 7517 says to skip it, and the other keys must still be replaced
@@ -79,9 +83,11 @@ def _signing_key(entry: Any) -> SigningKey | _Skipped:
             return _Skipped("is not for signatures", logging.INFO)  # most providers publish one
         kind = public["kty"]
         possible = _ALGORITHMS.get((kind, None if kind == "RSA" else public.get("crv")), ())
-        algorithms = tuple(each for each in possible if public.get("alg", each) == each)
+        algorithms = tuple(each for each in possible if public.get("alg", "") in ("", each))
         if not algorithms:
             return _Skipped("has no type, curve and algorithm that kbroker accepts")
+        # Tools wrap base64 into lines, and Kafka's decoder skips the line ends.
+        public |= {name: "".join(str.split(public[name])) for name in _NUMBERS if name in public}
         if kind == "EC":
             size_bytes = _COORDINATE_BYTES[public["crv"]]
             public |= {name: _resized(public[name], size_bytes) for name in ("x", "y")}
@@ -93,6 +99,16 @@ def _signing_key(entry: Any) -> SigningKey | _Skipped:
     if kind == "RSA" and key.key.key_size < RSA_BITS_MIN:
         return _Skipped(f"has fewer than {RSA_BITS_MIN} bits")
     return SigningKey(public, algorithms)
+
+
+def _without_taken(key: SigningKey, taken: set[tuple[str, str]]) -> SigningKey | _Skipped:
+    """Leave out the algorithms for which an earlier key has the same id: Kafka uses the first."""
+    key_id = key.public_members.get("kid")
+    if not isinstance(key_id, str):
+        return key
+    free = tuple(each for each in key.algorithms if (key_id, each) not in taken)
+    taken.update((key_id, each) for each in free)
+    return key._replace(algorithms=free) if free else _Skipped("has the id of an earlier key")
 
 
 def _resized(coordinate: str, size_bytes: int) -> str:
