@@ -26,6 +26,7 @@ class Durability:
         "_directories",
         "_disk",
         "_indexed_to",
+        "_is_syncing_names",
         "_paths",
         "_truncations",
         "recovery_point",
@@ -46,6 +47,7 @@ class Durability:
         self._indexed_to = indexed_to
         self._paths: list[str] = []
         self._directories: set[str] = set()
+        self._is_syncing_names = False  # a flush has taken directories, and not finished
 
     @property
     def truncations(self) -> int:
@@ -54,7 +56,7 @@ class Durability:
 
     @property
     def has_unsynced_names(self) -> bool:
-        return bool(self._directories)
+        return bool(self._directories) or self._is_syncing_names
 
     def note_file(self, path: str) -> None:
         """Record a file that needs a sync."""
@@ -128,6 +130,7 @@ class Durability:
             plan.paths += segment.indexes.paths()
         plan.paths += self._paths
         plan.directories += sorted(self._directories)
+        self._is_syncing_names = bool(plan.directories)
         self._paths = []
         self._directories = set()
         return plan
@@ -135,6 +138,7 @@ class Durability:
     def finish(self, plan: FlushPlan) -> None:
         assert plan.is_done, "a plan is finished after it has run"
         assert plan.error is None, "a failed flush is told by `fail`"
+        self._is_syncing_names = False
         if plan.truncations == self._truncations:
             self.recovery_point = max(self.recovery_point, plan.end_offset)
             self._indexed_to = max(self._indexed_to, min(plan.active_base_offset, plan.end_offset))
@@ -150,6 +154,7 @@ class Durability:
         self._indexed_to = self.recovery_point = end_offset
         self._paths.clear()
         self._directories.clear()
+        self._is_syncing_names = False
 
     def checkpoint_offset(self, segments: Segments, log_end_offset: int) -> int:
         """Return the recovery point to checkpoint, which the caller must now write.

@@ -191,7 +191,7 @@ class OffsetCheckpoints:
         # As in Kafka, a log that starts with its first segment has no entry, but only once the
         # segments before that one cannot come back.
         if log.log_start_offset > log.segments.first.base_offset or (
-            key in self._log_start_offsets.offsets and log.durability.has_unsynced_names
+            log.log_start_offset and log.durability.has_unsynced_names
         ):
             if self.log_start_offset(key) != log.log_start_offset:
                 self._shortened[log] = None

@@ -1,7 +1,8 @@
 """DeleteRecords (key 21), v0-2 (KIP-107): deletes the records of partitions below an offset.
 
 The log start offset moves at once, and the next retention pass frees the disk space. The response
-waits until the logs of all live replicas start there. Source: DelayedDeleteRecords.
+waits until the logs of all live replicas start there, and, unlike Kafka's, until each has written
+that to its disk. Source: DelayedDeleteRecords.
 
 v1 no change in content - v2 flexible
 """
@@ -15,6 +16,7 @@ import trio
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.deletion import delete_records
 from kbroker.controller.topic_names import INTERNAL_TOPICS
+from kbroker.storage.errors import DiskError
 from kbroker.turns.driver import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.delete_records import (
@@ -24,12 +26,13 @@ from kbroker.wire.messages.delete_records import (
 )
 
 if TYPE_CHECKING:
+    from kbroker.broker.log_dirs.store import LogStore
     from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
     from kbroker.wire.messages.delete_records import DeleteRecordsRequest
 
-    Waiting = list[tuple[CommitFuture, DeleteRecordsPartitionResult]]
+    Waiting = list[tuple[Partition, CommitFuture, DeleteRecordsPartitionResult]]
 
 UNKNOWN_LOW_WATERMARK: Final = -1
 
@@ -49,7 +52,9 @@ async def handle(request: DeleteRecordsRequest, ctx: RequestContext) -> DeleteRe
         for index, offset in offsets.items():
             result.partitions.append(_answer(name, index, offset, waiting, ctx))
             await turns.step()
-    return await _wait(response, waiting, request.timeout_ms) if waiting else response
+    if waiting:
+        await _wait(waiting, request.timeout_ms, ctx.services.log_store)
+    return response
 
 
 def refuse(
@@ -76,13 +81,13 @@ def refuse(
 def _answer(
     topic: str, index: int, offset: int, waiting: Waiting, ctx: RequestContext
 ) -> DeleteRecordsPartitionResult:
-    """Delete one partition's records, adding it to `waiting` if replicas still have them."""
+    """Delete one partition's records, and add it to `waiting` unless that fails."""
     answer = DeleteRecordsPartitionResult(partition_index=index)
     try:
-        wait = delete_records(_partition(topic, index, ctx), offset)
+        partition = _partition(topic, index, ctx)
+        wait = delete_records(partition, offset)
         answer.low_watermark = wait.watermark
-        if not wait.has_succeeded:
-            waiting.append((wait, answer))
+        waiting.append((partition, wait, answer))
     except Exception as error:
         _fail(answer, refusal(error, f"DeleteRecords of {topic}-{index}").code)
     return answer
@@ -98,12 +103,25 @@ def _partition(topic: str, index: int, ctx: RequestContext) -> Partition:
     return ctx.services.partitions.leader(topic, index)
 
 
-async def _wait(
-    response: DeleteRecordsResponse, waiting: Waiting, timeout_ms: int
-) -> DeleteRecordsResponse:
-    """Wait for the replicas, and fill in each partition's low watermark or error."""
+async def _checkpoint(store: LogStore) -> bool:
+    """Write the new log start offsets. Return False if a disk fails or is full."""
+    try:
+        await store.write_offset_checkpoints()
+    except DiskError as error:
+        store.report_trouble("the log start offsets cannot be written", error)
+        store.report_failure(error.log_dir)
+        return False
+    return True
+
+
+async def _wait(waiting: Waiting, timeout_ms: int, store: LogStore) -> None:
+    """Wait for the disk and the replicas, and fill in each partition's low watermark or error."""
     deadline_s = trio.current_time() + max(0, timeout_ms) / 1000
-    for wait, answer in waiting:
+    is_saved = await _checkpoint(store)
+    for partition, wait, answer in waiting:
+        if partition.offline or not is_saved:
+            _fail(answer, ErrorCode.KAFKA_STORAGE_ERROR)
+            continue
         code = await wait.result(deadline_s)
         if code is ErrorCode.NONE:
             answer.low_watermark = wait.watermark
@@ -111,7 +129,6 @@ async def _wait(
             answer.error_code = code
         else:
             _fail(answer, code)
-    return response
 
 
 def _fail(answer: DeleteRecordsPartitionResult, code: ErrorCode) -> None:

@@ -358,9 +358,9 @@ class Moves:
         now_ms = self._clock.wall_ms()
         if start > future.log_end_offset:
             truncate_fully_and_start_at(future, start, now_ms)
-            move.is_checkpoint_due = True
         else:
             increment_log_start_offset(future, start)
+        move.is_checkpoint_due = True
 
     async def _delete_old_segments(self, future: Log) -> None:
         """Delete the copy's segments below its log start offset, to bound its size."""
@@ -443,6 +443,8 @@ class Moves:
                 return False
             self._append(move, content)
         self._follow_start(move)
+        if move.is_checkpoint_due:
+            return False  # a crash after the exchange would bring deleted records back
         if future.recovery_point < source.recovery_point:
             # These records were acknowledged as durable.
             move.syncs += 1

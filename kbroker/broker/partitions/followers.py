@@ -106,6 +106,7 @@ class Followers:
 
     __slots__ = (
         "_by_id",
+        "_elr",
         "_largest_isr",
         "_lost",
         "_node_id",
@@ -132,6 +133,7 @@ class Followers:
         self.isr: list[int] = []  # as committed, this broker included
         self._largest_isr: list[int] = []
         self._lost: list[int] = []  # the replicas that are assigned to the lost directory
+        self._elr: list[int] = []
         self.leader_epoch = self.partition_epoch = UNKNOWN
         self.change: IsrChange | None = None  # awaiting the controller's response
         self.apply(state, epoch_start, now_ms)
@@ -141,6 +143,7 @@ class Followers:
         if state.partition_epoch < self.partition_epoch:
             return
         self._lost = [each for each in state.replicas if state.directory_of(each) == LOST_DIRECTORY]
+        self._elr = state.elr
         is_new_epoch = state.leader_epoch != self.leader_epoch
         known, self._by_id = self._by_id, {}
         for broker_id in state.replicas:
@@ -233,10 +236,15 @@ class Followers:
         return end
 
     def lowest_start(self, own_start: int) -> int:
-        """Return the live replicas' lowest log start offset, or UNKNOWN until all have fetched."""
+        """Return the live replicas' lowest log start offset, or UNKNOWN until all have fetched.
+
+        The ELR counts even while it is down, since it could lead without fetching again.
+        """
         start = own_start
         for broker_id, follower in self._by_id.items():
-            if follower.start_offset < start and self._rules.broker_epoch(broker_id) is not None:
+            if follower.start_offset < start and (
+                broker_id in self._elr or self._rules.broker_epoch(broker_id) is not None
+            ):
                 start = follower.start_offset
         return start
 
@@ -260,8 +268,8 @@ class Followers:
         """Propose adding caught-up followers. Return None if there are none or a change is pending.
 
         They must have all records from before this leader epoch, which may be committed though the
-        high watermark does not show it yet. A log that ends at `log_start_offset` may have diverged
-        unnoticed, so its follower must first have taken over that start.
+        high watermark does not show it yet. They must also have taken over `log_start_offset`.
+        Otherwise they could lead with deleted records, or have diverged unnoticed below it.
         """
         if self.change is not None or len(self.isr) > len(self._by_id):
             return None
@@ -272,7 +280,7 @@ class Followers:
             if follower.end_offset >= least
             and broker_id not in self.isr
             and self._is_eligible(broker_id, follower)
-            and not UNKNOWN < follower.start_offset < follower.end_offset == log_start_offset
+            and not UNKNOWN < follower.start_offset < log_start_offset
         ]
         if not added:
             return None

@@ -478,6 +478,9 @@ class Fetcher:
                 if self._following.get(key) is not following:
                     return False  # others may write to it now
         append_fetched(partition, records, data.high_watermark, data.log_start_offset, now_ms)
+        if partition.log_start_offset != before[0]:
+            # The leader confirms a DeleteRecords when the next request reports the new start.
+            self.truncator.unsaved[following] = None
         return before != (partition.log_start_offset, partition.log_end_offset)
 
     async def _cut(self, key: Key, following: Following, data: PartitionData) -> bool:

@@ -40,7 +40,8 @@ class Truncator:
         self._followed = followed
         self._leader_id = leader_id
         self._around = around
-        # Truncated logs whose checkpointed recovery points may lie past the new end.
+        # Logs whose checkpoints are behind: a recovery point may lie past a truncated log's end,
+        # or a log start offset has moved.
         self.unsaved: dict[Following, None] = {}
         self._nursery: trio.Nursery | None = None
 

@@ -21,7 +21,6 @@ from kbroker.wire.messages.delete_records import (
     DeleteRecordsTopic,
 )
 from tests.kbroker.broker.broker_parts import NOW_MS
-from tests.kbroker.broker.turn_probe import without_waiting
 
 from .data_path import DataPath, batch, partition_state
 
@@ -62,9 +61,9 @@ def request(
     )
 
 
-def ask(path: DataPath, *wanted: tuple[str, list[tuple[int, int]]]) -> Answers:
+async def ask(path: DataPath, *wanted: tuple[str, list[tuple[int, int]]]) -> Answers:
     """Send a request, and map each (topic, partition) to (low watermark, error code)."""
-    response = without_waiting(delete_records.handle(request(*wanted), path.context(21, 2)))
+    response = await delete_records.handle(request(*wanted), path.context(21, 2))
     assert isinstance(response, DeleteRecordsResponse)
     return answers_of(response)
 
@@ -96,42 +95,42 @@ def earliest(path: DataPath) -> int:
         ((1 << 63) - 1, -1, ErrorCode.OFFSET_OUT_OF_RANGE, 0),
     ],
 )
-def test_delete_records_moves_the_log_start_to_an_offset_within_the_log(
+async def test_delete_records_moves_the_log_start_to_an_offset_within_the_log(
     path: DataPath, offset: int, low_watermark: int, code: ErrorCode, start: int
 ) -> None:
-    assert ask(path, ("t", [(0, offset)])) == {("t", 0): (low_watermark, code)}
+    assert await ask(path, ("t", [(0, offset)])) == {("t", 0): (low_watermark, code)}
     assert earliest(path) == start
 
 
-def test_reading_below_the_new_log_start_offset_is_out_of_range(path: DataPath) -> None:
-    ask(path, ("t", [(0, 6)]))
+async def test_reading_below_the_new_log_start_offset_is_out_of_range(path: DataPath) -> None:
+    await ask(path, ("t", [(0, 6)]))
     partition = path.table.leader("t", 0)
     with pytest.raises(OffsetOutOfRange):
         partition.read(5, 1000, 0, min_one=True)
     assert partition.read(6, 1000, 0, min_one=True).records
 
 
-def test_the_log_start_offset_never_moves_back(path: DataPath) -> None:
-    ask(path, ("t", [(0, 7)]))
-    assert ask(path, ("t", [(0, 3)])) == {("t", 0): (7, ErrorCode.NONE)}
+async def test_the_log_start_offset_never_moves_back(path: DataPath) -> None:
+    await ask(path, ("t", [(0, 7)]))
+    assert await ask(path, ("t", [(0, 3)])) == {("t", 0): (7, ErrorCode.NONE)}
 
 
-def test_records_above_the_high_watermark_cannot_be_deleted(path: DataPath) -> None:
+async def test_records_above_the_high_watermark_cannot_be_deleted(path: DataPath) -> None:
     path.table.leader("t", 0).high_watermark = 9
-    assert ask(path, ("t", [(0, 10)])) == {("t", 0): (-1, ErrorCode.OFFSET_OUT_OF_RANGE)}
-    assert ask(path, ("t", [(0, -1)])) == {("t", 0): (9, ErrorCode.NONE)}
+    assert await ask(path, ("t", [(0, 10)])) == {("t", 0): (-1, ErrorCode.OFFSET_OUT_OF_RANGE)}
+    assert await ask(path, ("t", [(0, -1)])) == {("t", 0): (9, ErrorCode.NONE)}
 
 
-def test_the_last_entry_for_a_repeated_partition_is_used(path: DataPath) -> None:
+async def test_the_last_entry_for_a_repeated_partition_is_used(path: DataPath) -> None:
     path.add("t", 1)
-    assert ask(path, ("t", [(0, 99), (0, 2)]), ("t", [(0, 4), (1, 0)])) == {
+    assert await ask(path, ("t", [(0, 99), (0, 2)]), ("t", [(0, 4), (1, 0)])) == {
         ("t", 0): (4, ErrorCode.NONE),
         ("t", 1): (0, ErrorCode.NONE),
     }
 
 
-def test_unknown_topics_and_partitions_get_unknown_topic_or_partition(path: DataPath) -> None:
-    assert ask(path, ("nope", [(0, 0)]), ("t", [(9, 0), (-1, 0)]), ("a b", [(0, 0)])) == {
+async def test_unknown_topics_and_partitions_get_unknown_topic_or_partition(path: DataPath) -> None:
+    assert await ask(path, ("nope", [(0, 0)]), ("t", [(9, 0), (-1, 0)]), ("a b", [(0, 0)])) == {
         ("nope", 0): MISSING,
         ("t", 9): MISSING,
         ("t", -1): MISSING,
@@ -147,30 +146,32 @@ def test_unknown_topics_and_partitions_get_unknown_topic_or_partition(path: Data
         (set[str](), ErrorCode.NONE),
     ],
 )
-def test_deleting_records_of_a_compact_only_topic_is_a_policy_violation(
+async def test_deleting_records_of_a_compact_only_topic_is_a_policy_violation(
     path: DataPath, policy: set[str], code: ErrorCode
 ) -> None:
     path.add("p", config=LogConfig(cleanup_policy=frozenset(policy)))
     low_watermark = 0 if code == ErrorCode.NONE else -1
-    assert ask(path, ("p", [(0, 0)])) == {("p", 0): (low_watermark, code)}
+    assert await ask(path, ("p", [(0, 0)])) == {("p", 0): (low_watermark, code)}
 
 
-def test_records_of_internal_topics_cannot_be_deleted(path: DataPath) -> None:
+async def test_records_of_internal_topics_cannot_be_deleted(path: DataPath) -> None:
     path.add("__consumer_offsets")
-    assert ask(path, ("__consumer_offsets", [(0, 0), (1, 0)])) == {
+    assert await ask(path, ("__consumer_offsets", [(0, 0), (1, 0)])) == {
         ("__consumer_offsets", 0): (-1, ErrorCode.INVALID_TOPIC_EXCEPTION),
         ("__consumer_offsets", 1): MISSING,
     }
 
 
-def test_delete_records_on_a_non_leader_gets_not_leader_or_follower(path: DataPath) -> None:
+async def test_delete_records_on_a_non_leader_gets_not_leader_or_follower(path: DataPath) -> None:
     path.add("other", leader=2)
-    assert ask(path, ("other", [(0, 0)])) == {("other", 0): (-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)}
+    assert await ask(path, ("other", [(0, 0)])) == {
+        ("other", 0): (-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+    }
 
 
-def test_delete_records_on_an_offline_partition_gets_a_storage_error(path: DataPath) -> None:
+async def test_delete_records_on_an_offline_partition_gets_a_storage_error(path: DataPath) -> None:
     path.table.leader("t", 0).go_offline()
-    assert ask(path, ("t", [(0, 0)])) == {("t", 0): (-1, ErrorCode.KAFKA_STORAGE_ERROR)}
+    assert await ask(path, ("t", [(0, 0)])) == {("t", 0): (-1, ErrorCode.KAFKA_STORAGE_ERROR)}
 
 
 # With replicas.
@@ -219,7 +220,7 @@ async def test_the_response_waits_until_all_followers_reach_the_new_log_start_of
     assert asked.answers == {("r", 0): (2, ErrorCode.NONE)}
     assert trio.current_time() == 0
     # There is no wait if the followers already start there.
-    assert ask(path, ("r", [(0, 1)])) == {("r", 0): (2, ErrorCode.NONE)}
+    assert await ask(path, ("r", [(0, 1)])) == {("r", 0): (2, ErrorCode.NONE)}
 
 
 async def test_delete_records_times_out_if_a_follower_does_not_advance_its_log_start(

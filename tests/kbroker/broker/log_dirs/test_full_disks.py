@@ -154,7 +154,7 @@ async def test_a_checkpoint_that_hits_a_full_disk_is_written_once_space_is_freed
         for i in range(10):
             await admin.produce("t", b"%d" % i)
         machine.disk.limit(home, machine.disk.used(home))
-        await delete_before(admin, 5)
+        await delete_before(admin, 5, ErrorCode.KAFKA_STORAGE_ERROR)
         checkpoint = f"{home}/log-start-offset-checkpoint"
 
         async def is_written() -> bool:

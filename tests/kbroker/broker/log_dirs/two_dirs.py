@@ -176,11 +176,11 @@ def create(topic: str, partitions: int) -> tuple[CreateTopicsRequest, type[Creat
     return request_for.create_topic(topic, partitions, timeout_ms=5000), CreateTopicsResponse
 
 
-async def delete_before(admin: Admin, offset: int) -> None:
-    """Delete the records of t-0 before `offset`."""
+async def delete_before(admin: Admin, offset: int, code: int = 0) -> None:
+    """Delete the records of t-0 before `offset`, and expect this error code."""
     request = request_for.delete_records("t", offset, timeout_ms=5000)
     response = await admin.client.call(request, DeleteRecordsResponse)
-    assert response.topics[0].partitions[0].error_code == 0
+    assert response.topics[0].partitions[0].error_code == code
 
 
 def elsewhere(machine: TwoDirs, topic: str, index: int = 0) -> str:

@@ -1,0 +1,118 @@
+"""Records stay deleted on every replica once DeleteRecords has succeeded."""
+
+import errno
+from random import Random
+
+import pytest
+import trio
+
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.waiting import until_async
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.alter_replica_log_dirs import (
+    AlterReplicaLogDir,
+    AlterReplicaLogDirsRequest,
+    AlterReplicaLogDirsResponse,
+    AlterReplicaLogDirTopic,
+)
+from kbroker.wire.messages.delete_records import DeleteRecordsResponse
+from tests.sim.simulator.cluster import DATA, MORE_DATA, simulate
+
+from .damaged import A, B, filled, replica, run, start, state, stop, until
+from .replicated import TOPIC, ask, create, produce
+
+START = 12  # within the third segment
+
+
+async def delete(cluster, offset=START):
+    request = request_for.delete_records(TOPIC, offset, timeout_ms=5000)
+    return (await ask(cluster, A, request, DeleteRecordsResponse)).topics[0].partitions[0]
+
+
+async def start_offset_after_power_loss(cluster, node_id, seed=1):
+    """Start the node while no other broker runs, so that it has only its own disk to go by."""
+    for each in cluster.nodes[:B]:
+        if each.is_running:
+            each.lose_power(Random(seed))
+    await start(cluster, node_id)
+    return replica(cluster, node_id).log_start_offset
+
+
+@pytest.mark.parametrize("node_id", [A, B])
+@pytest.mark.parametrize("syncs", ["true", "false"])
+def test_deleted_records_stay_deleted_after_a_power_loss(node_id, syncs):
+    async def story(cluster):
+        await filled(cluster)
+        assert (await delete(cluster)).low_watermark == START
+        assert await start_offset_after_power_loss(cluster, node_id) == START
+
+    run(story, **{"kbroker.log.sync": syncs})
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_records_that_retention_has_just_deleted_stay_deleted_once_that_is_confirmed(seed):
+    async def story(cluster):
+        await cluster.ready()
+        await create(cluster, replicas=1, configs={"retention.ms": "1000"})
+        await produce(cluster, A, b"from 1970")
+        await until_async(lambda: replica(cluster, A).log_start_offset == 1, timeout_s=100)
+        assert (await delete(cluster, 1)).low_watermark == 1
+        cluster.node(A).settings["log.initial.task.delay.ms"] = "3600000"
+        assert await start_offset_after_power_loss(cluster, A, seed) == 1
+
+    simulate(story)
+
+
+def test_a_deletion_that_cannot_be_written_fails_and_succeeds_when_repeated():
+    async def story(cluster):
+        await filled(cluster)
+        cluster.node(A).disk.fail_next("rename", errno.EMFILE, "log-start-offset-checkpoint")
+        assert (await delete(cluster)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+        assert (await delete(cluster)).low_watermark == START
+        assert await start_offset_after_power_loss(cluster, A) == START
+
+    run(story)
+
+
+def test_a_deletion_waits_for_a_stopped_replica_that_could_be_elected():
+    async def story(cluster):
+        await filled(cluster)
+        await stop(cluster, B)
+        await until_async(lambda: state(cluster).elr == [B])
+        assert (await delete(cluster)).error_code == ErrorCode.REQUEST_TIMED_OUT
+        await start(cluster, B)
+        assert (await delete(cluster)).low_watermark == START
+
+    run(story)
+
+
+def test_a_replica_that_has_missed_a_deletion_joins_the_isr_only_with_the_new_start():
+    async def story(cluster):
+        await filled(cluster, {"min.insync.replicas": "1"})
+        await stop(cluster, B)
+        assert (await delete(cluster)).low_watermark == START
+        cluster.node(B).start()
+        await until(lambda: B in state(cluster).isr)
+        assert await start_offset_after_power_loss(cluster, B) == START
+
+    run(story)
+
+
+@pytest.mark.parametrize("delay_ms", range(0, 60, 6))
+def test_records_that_are_deleted_during_a_move_stay_deleted_in_the_new_directory(delay_ms):
+    async def story(cluster):
+        await cluster.ready()
+        await create(cluster, replicas=1)
+        await produce(cluster, A, b"a", b"b")
+        source = replica(cluster, A).log.directory.log_dir
+        (target,) = {DATA, MORE_DATA} - {source}
+        move = AlterReplicaLogDir(target, [AlterReplicaLogDirTopic(TOPIC, [0])])
+        await ask(cluster, A, AlterReplicaLogDirsRequest([move]), AlterReplicaLogDirsResponse)
+        await trio.sleep(delay_ms / 1000)
+        assert (
+            not (await delete(cluster, 1)).error_code or not (await delete(cluster, 1)).error_code
+        )
+        await until(lambda: replica(cluster, A).log.directory.log_dir == target)
+        assert await start_offset_after_power_loss(cluster, A) == 1
+
+    simulate(story, settings=lambda _: {"log.dirs": f"{DATA},{MORE_DATA}"})
