@@ -51,6 +51,8 @@ class LogConfig:
     segment_index_bytes: int = 10 * 1024 * 1024
     segment_jitter_ms: int = 0
     segment_ms: int = 7 * 24 * _HOUR_MS
+    # `flush_messages` is 1 because of kbroker.log.sync, so only acks=all waits for the flush.
+    syncs_by_default: bool = False
     unclean_leader_election_enable: bool = False
     # These follow from `cleanup_policy`. A property would cost each append a call.
     deletes: bool = field(init=False)  # old segments are deleted by time and size

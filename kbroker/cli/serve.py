@@ -24,12 +24,14 @@ from kbroker.broker.node.errors import BrokerStopped
 from kbroker.cli.shared.options.configuration import add_configuration, configured_keys
 from kbroker.cli.shared.streams.standard_streams import OutputError
 from kbroker.common.inputs import UserError, address_text, parse_address
+from kbroker.config.checks.roles import BROKER
 from kbroker.local.cluster.layout import HOST, listener, with_default_listener
 from kbroker.local.data_directories import check_broker_directory
 from kbroker.local.interpreter import NODE_VARIABLE
 from kbroker.local.preparation import broker_process
 from kbroker.local.settings import broker_settings
 from kbroker.local.stop_signals import receiving_stop_signals
+from kbroker.local.syncing import has_temporary_logs, sync_sentence
 from kbroker.local.variables.environment import cluster_id_from
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.disk.reserved_space import RESERVE_BYTES
@@ -44,7 +46,13 @@ from .shared.hosting.service import add_detach, run_service
 from .shared.options.arguments import at_least, parse_settings
 from .shared.options.http_options import with_service_variables
 from .shared.options.listening import chosen_address, move_listener
-from .shared.options.local import add_broker_options, add_log_level, chosen_level, start_logging
+from .shared.options.local import (
+    add_broker_options,
+    add_log_level,
+    add_no_sync,
+    chosen_level,
+    start_logging,
+)
 from .shared.options.secure import add_secure, print_login_hint, secure_setting
 
 if TYPE_CHECKING:
@@ -110,6 +118,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--data", metavar="DIR", help="store the data here (default: a temporary directory)"
     )
+    add_no_sync(parser)
     add_secure(parser)
     add_detach(parser)
     parser.add_argument(
@@ -256,6 +265,7 @@ async def _serve(
                     serving.set()
                     nursery.start_soon(_end_start_when_loaded, broker)
                     log_foreign_addresses(settings.config, is_in_image=is_in_image)
+                    _log_syncing(settings)
                     _say_ready(broker.addresses, companions.announcement())
                     await stop.wait()
             nursery.cancel_scope.cancel()
@@ -266,6 +276,13 @@ async def _stop_with(parent: Parent) -> None:
         await trio.sleep(parent.CHECK_S)
     logging.getLogger("kbroker").info("the parent process has ended")
     signal.raise_signal(signal.SIGTERM)
+
+
+def _log_syncing(settings: BrokerSettings) -> None:
+    config = settings.config
+    if BROKER in config.process_roles:
+        is_temporary = has_temporary_logs(config.static, settings.data_dir)
+        logging.getLogger("kbroker").info(sync_sentence(config.text, is_temporary=is_temporary))
 
 
 def _say_ready(addresses: Sequence[tuple[str, int]], announcement: str) -> None:

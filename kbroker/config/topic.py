@@ -138,6 +138,7 @@ def log_config(topic: TopicConfig) -> LogConfig:
     """Convert a topic's config to the storage layer's LogConfig."""
     internal = topic.internal_segment_bytes
     before_ms, after_ms = (_timestamp_limit(topic, name) for name in _TIMESTAMP_LIMITS)
+    syncs = topic.broker.kbroker_log_sync and topic.flush_messages == LONG_MAX
     return LogConfig(
         cleanup_policy=frozenset(topic.cleanup_policy),
         compression_type=topic.compression_type,
@@ -146,7 +147,7 @@ def log_config(topic: TopicConfig) -> LogConfig:
         compression_zstd_level=topic.compression_zstd_level,
         delete_retention_ms=topic.delete_retention_ms,
         file_delete_delay_ms=topic.file_delete_delay_ms,
-        flush_messages=topic.flush_messages,
+        flush_messages=1 if syncs else topic.flush_messages,
         flush_ms=topic.flush_ms,
         index_interval_bytes=topic.index_interval_bytes,
         max_compaction_lag_ms=topic.max_compaction_lag_ms,
@@ -169,5 +170,6 @@ def log_config(topic: TopicConfig) -> LogConfig:
         segment_index_bytes=topic.segment_index_bytes,
         segment_jitter_ms=topic.segment_jitter_ms,
         segment_ms=_segment_ms(topic),
+        syncs_by_default=syncs,
         unclean_leader_election_enable=topic.unclean_leader_election_enable,
     )

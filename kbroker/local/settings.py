@@ -14,6 +14,7 @@ from kbroker.config.parsers.topic_spec import TopicSpec
 
 from .cluster.layout import LISTENER_COPIES, of_release
 from .secure import SECURE_DIR
+from .syncing import UNSYNCED, has_temporary_logs
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -85,6 +86,8 @@ def broker_settings(
             from .listener_copies import with_listener_copies
 
             keys = with_listener_copies(keys)
+        if has_temporary_logs(keys, data_dir):
+            keys = UNSYNCED | keys
         config = BrokerConfig(keys)
     except ConfigError as error:
         raise UserError(str(error)) from error

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.config.unknown_keys import without_mistakes
 from kbroker.local.cluster.layout import with_default_listener
 from kbroker.local.settings import broker_settings, with_test_defaults
+from kbroker.local.syncing import UNSYNCED
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -34,5 +35,5 @@ def settings_of(
     if place is None:
         keys = with_test_defaults(with_default_listener(settings, 0))
         return broker_settings(keys, None, topics)
-    keys = with_test_defaults({**settings, **place.keys})
+    keys = with_test_defaults({**UNSYNCED, **settings, **place.keys})
     return broker_settings(keys, None, topics, cluster_id=place.cluster_id)

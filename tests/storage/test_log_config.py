@@ -18,7 +18,10 @@ OF_THE_BROKER = {
 }
 
 
-@pytest.mark.parametrize("name", [field.name for field in fields(LogConfig) if field.init])
+OF_KEYS = {field.name for field in fields(LogConfig) if field.init} - {"syncs_by_default"}
+
+
+@pytest.mark.parametrize("name", sorted(OF_KEYS))
 def test_log_config_defaults_match_the_config_key_defaults(name: str) -> None:
     if name in OF_THE_BROKER:
         default = getattr(BrokerConfig({}), OF_THE_BROKER[name].replace(".", "_"))

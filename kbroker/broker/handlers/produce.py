@@ -250,8 +250,9 @@ class _Produce:
         """Append a batch, put its offsets in `result`, and note if `acks` makes it wait."""
         verified = self._verified
         verification = None if verified is None else verified.verifications.get(partition)
-        appended = partition.append_validated(batch, self._now_ms, verification)
-        future = partition.acks_future(appended, self._request.acks)
+        acks = self._request.acks
+        appended = partition.append_validated(batch, self._now_ms, verification, acks=acks)
+        future = partition.acks_future(appended, acks)
         if self._ctx.on_appended is not None and not appended.duplicate:
             self._ctx.on_appended(partition, appended.first_offset)  # for the checker
         result.base_offset = appended.first_offset

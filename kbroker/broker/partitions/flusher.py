@@ -2,7 +2,8 @@
 
 Appends that come during a flush share the next one (group commit). A log is flushed as in Kafka:
 after `flush.messages` (a produce request then waits for it), after `flush.ms` (in the background),
-and whenever a segment is finished.
+and whenever a segment is finished. `kbroker.log.sync` acts as `flush.messages=1`, except that only
+acks=all waits.
 """
 
 from __future__ import annotations

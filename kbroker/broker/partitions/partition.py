@@ -1,9 +1,9 @@
 """One replica of a partition: the log, leader epoch, high watermark, and waiting requests.
 
 A leader's high watermark follows its own log end, or the flushed part of the log if
-`flush.messages` is set, and the slowest follower that counts (`followers.py`). It stands still
-while the ISR is smaller than `min.insync.replicas`. A follower's high watermark is what its leader
-says. It moves up only in `advance_high_watermark`.
+`flush.messages` or `kbroker.log.sync` demands a flush, and the slowest follower that counts
+(`followers.py`). It stands still while the ISR is smaller than `min.insync.replicas`. A follower's
+high watermark is what its leader says. It moves up only in `advance_high_watermark`.
 
 A Produce calls `append_validated` and `acks_future`. The broker's own writers call `append`.
 A write's future belongs to the leadership in which it was made (`commit_queue.py`).
@@ -268,6 +268,7 @@ class Partition:
         now_ms: int,
         verification: Verification | None,
         transaction_version: int = -1,
+        acks: int = ACKS_ALL,
     ) -> AppendInfo:
         """Append a batch as the leader, move the high watermark, and wake waiting fetches.
 
@@ -294,7 +295,13 @@ class Partition:
             counts.records_in += info.last_offset - info.first_offset + 1
         flush_messages = log.config.flush_messages
         if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
-            self.begin_flush(info.first_offset)  # the high watermark moves after the flush
+            is_alone = self.followers is None and self.flushing is None
+            if acks != ACKS_ALL and is_alone and log.config.syncs_by_default:
+                # On a single Kafka broker, a record can be read as soon as it is acknowledged.
+                self.advance_high_watermark(log.log_end_offset)
+                self.request_flush(self)
+            else:
+                self.begin_flush(info.first_offset)  # the high watermark moves after the flush
         elif self.followers is None:
             # A sole replica commits now. If a flush is pending, the end of that flush commits.
             if self.flushing is None:
@@ -313,7 +320,7 @@ class Partition:
         if acks == ACKS_ALL:
             if appended.last_offset >= self.high_watermark:
                 return CommitFuture(self._commits, appended.last_offset)
-        elif self.flushing is not None:
+        elif self.flushing is not None and not self.log.config.syncs_by_default:
             return self.flushing.add_write(appended.last_offset)
         return None
 

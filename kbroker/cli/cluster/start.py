@@ -20,13 +20,16 @@ from kbroker.cli.shared.options.configuration import add_configuration, configur
 from kbroker.cli.shared.options.local import (
     add_broker_options,
     add_log_level,
+    add_no_sync,
     start_cluster_logging,
 )
 from kbroker.cli.shared.options.secure import add_secure, print_login_hint, secure_setting
 from kbroker.cli.shared.streams.standard_streams import OutputError
 from kbroker.common.inputs import UserError, parse_topic
-from kbroker.local.cluster.files import check_release_of_nodes
+from kbroker.config.files.providers import resolve
+from kbroker.local.cluster.files import check_release_of_nodes, safe_minimum
 from kbroker.local.data_directories import check_cluster_directory
+from kbroker.local.syncing import sync_sentence
 from kbroker.local.variables.environment import cluster_id_from
 from kbroker.system.processes import STOP_SIGNALS, accept_stop_requests, hang_up_signals
 
@@ -34,7 +37,7 @@ from .shape import Shape, add_shape
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import AsyncIterator, Sequence
+    from collections.abc import AsyncIterator, Mapping, Sequence
 
     from kbroker.local.cluster.processes import NodeProcess
 
@@ -52,6 +55,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="the racks of the nodes; if there are fewer racks than nodes, they are used in turn",
     )
     add_configuration(parser)
+    add_no_sync(parser)
     add_secure(parser)
     add_detach(parser)
     add_companion_options(parser)
@@ -74,6 +78,7 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.data is not None:
         check_cluster_directory(arguments.data)  # before our log and pid file go there
         check_release_of_nodes(arguments.data, settings)
+        settings = safe_minimum(arguments.data) | settings
     settings |= secure_setting(arguments)
     settings |= shape.keys(settings)
     print_login_hint(settings)
@@ -84,7 +89,7 @@ def run(arguments: argparse.Namespace) -> int:
             status = companions.run_cluster(
                 ports,
                 settings,
-                partial(_serve, companions),
+                partial(_serve, companions, settings, arguments.data is None),
                 serve=serve_file,
                 signals=stopping,
                 directory=arguments.data,
@@ -100,12 +105,15 @@ def run(arguments: argparse.Namespace) -> int:
 
 async def _serve(
     companions: Companions,
+    settings: Mapping[str, str],
+    is_temporary: bool,
     nodes: Sequence[NodeProcess],
     bootstrap: str,
     signals: AsyncIterator[int],
 ) -> int:
-    from kbroker.local.cluster.view import tell_changes
+    from kbroker.local.cluster.view import say, tell_changes
 
+    say(sync_sentence(resolve(settings, os.environ).get, is_temporary=is_temporary))
     ready = f"ready: {bootstrap}"
     try:
         print(companions.announcement() + ready, flush=True)

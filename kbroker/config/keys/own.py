@@ -55,6 +55,14 @@ class OwnKeys(Keyed):
         _known_release,
         doc="The release of Apache Kafka that the broker answers as.",
     )
+    kbroker_log_sync = Key(
+        "kbroker.log.sync",
+        BOOLEAN,
+        True,
+        doc="Whether every in-sync replica syncs an acks=all write, an offset commit or a "
+        "transaction to disk before it is acknowledged. A topic with a flush.messages follows that "
+        "instead. --no-sync sets it to false, which is the default for temporary data.",
+    )
     kbroker_records_strict = Key(
         "kbroker.records.strict",
         BOOLEAN,
@@ -185,6 +193,14 @@ class OwnKeys(Keyed):
         (),
         doc="The JWKS and token URLs that may be read; with 3.9, all if it is empty. "
         "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls in KAFKA_OPTS sets it too.",
+    )
+    kbroker_ssl_fallback_enable = Key[bool](
+        "kbroker.ssl.fallback.enable",
+        BOOLEAN,
+        False,
+        doc="Whether a listener whose dynamic stores cannot be used starts with those of the "
+        "properties file, so that they can be set again. A CA that was removed dynamically is "
+        "then trusted again.",
     )
     kbroker_scram_users = Key[str | None](
         "kbroker.scram.users",

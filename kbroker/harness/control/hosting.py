@@ -198,8 +198,7 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
             return await _plant_file(hub, **arguments)
         case "start_service":
             try:
-                start = hub.services[arguments["service"]]
-                return {"url": await start(hub, arguments.get("secure_dir"))}
+                return {"url": await hub.services[arguments["service"]](hub)}
             except UserError as error:
                 raise ControlError(str(error)) from error
         case "clients_finished":

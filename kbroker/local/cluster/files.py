@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 RELEASE: Final = "kbroker.release"
 VOTERS: Final = "controller.quorum.voters"
+_SAFE_MINIMUM: Final = {"min.insync.replicas": "2"}
 _HEADER: Final = """\
 # Written by each `kbroker cluster start`, whose option --set changes it for all nodes.
 # To start only this node: kbroker serve --config PATH_OF_THIS_FILE
@@ -98,6 +99,22 @@ def write_nodes(
                 f"Cannot write the configuration of node {node.id}: {error}."
             ) from error
     return nodes
+
+
+def safe_minimum(directory: str) -> dict[str, str]:
+    """Return the default min.insync.replicas for kept data. Raises UserError.
+
+    A new cluster gets 2, and keeps it. An older one stays as it is, since its producers may rely on
+    writing to a single replica.
+    """
+    for meta in sorted(glob.glob(f"{glob.escape(directory)}/node[0-9]*/data/meta.properties")):
+        try:
+            keys = load_properties(f"{os.path.dirname(os.path.dirname(meta))}/server.properties")
+        except ConfigError as error:
+            raise UserError(str(error)) from error
+        if not _SAFE_MINIMUM.items() <= keys.items():
+            return {}
+    return dict(_SAFE_MINIMUM)
 
 
 def check_release_of_nodes(directory: str, settings: Mapping[str, str]) -> None:

@@ -14,6 +14,7 @@ from kbroker.broker.node.broker import leaves
 from kbroker.common.inputs import address_text
 from kbroker.local.failure_file import FAILURES_FILE, FAILURES_VARIABLE, report_saved_failures
 from kbroker.local.stop_signals import receiving_stop_signals
+from kbroker.local.syncing import UNSYNCED
 from kbroker.local.temporary import make_temporary_directory
 from kbroker.local.variables.environment import CLUSTER_ID
 from kbroker.system.children import release_signals
@@ -65,7 +66,7 @@ def run_cluster(
     temporary = None
     if (path := directory) is None:
         temporary = make_temporary_directory()
-        path = temporary.path
+        path, settings = temporary.path, {**UNSYNCED, **settings}
         variables = {**(variables or {}), FAILURES_VARIABLE: f"{path}/{FAILURES_FILE}"}
     try:
         cluster_id = cluster_id_of(path, node_ids(ports)) or new_cluster_id

@@ -255,7 +255,8 @@ async def test_a_failed_flush_costs_only_its_replica(plant, autojump_clock):
 )
 def test_a_transaction_completes_after_a_failed_marker(place, plant, caplog):
     plant(place)
-    transactions.assert_markers_arrive(12, is_commit=True)
+    is_repeated = place.endswith(".wait")  # that marker was written before the failure
+    transactions.assert_markers_arrive(12, is_commit=True, markers_max=1 + is_repeated)
     assert logged(caplog) == [place]
 
 

@@ -48,6 +48,7 @@ SETTINGS = {
     "allow.everyone.if.no.acl.found": "true",
     "super.users": "User:ANONYMOUS",
     "delegation.token.secret.key": "secret",
+    "kbroker.log.sync": "false",  # so that a change takes effect within its turn
     "offsets.topic.num.partitions": "1",
     "transaction.state.log.num.partitions": "1",
 }

@@ -61,7 +61,9 @@ def test_every_broker_synonym_sets_the_default_of_its_topic_key(key: str) -> Non
 
 
 def test_a_topic_without_overrides_has_the_default_log_config() -> None:
-    assert log_config(TopicConfig({}, BrokerConfig())) == LogConfig()
+    assert log_config(TopicConfig({}, BrokerConfig({"kbroker.log.sync": "false"}))) == LogConfig()
+    synced = LogConfig(flush_messages=1, syncs_by_default=True)
+    assert log_config(TopicConfig({}, BrokerConfig())) == synced
 
 
 def test_topic_overrides_are_applied_to_the_log_config() -> None:

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
+import argparse
 import logging
 import os
 import sys
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kbroker.broker.requests import loggers
 from kbroker.common.inputs import UserError
 from kbroker.common.releases.release import CHOICES, DEFAULT
-
-if TYPE_CHECKING:
-    import argparse
+from kbroker.local.syncing import SYNC
 
 LEVEL_VARIABLE: Final = "KBROKER_LOG_LEVEL"
 LEVELS: Final = {
@@ -59,6 +58,18 @@ def start_logging(level: int, formatter: type[logging.Formatter] = logging.Forma
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(formatter(_FORMAT))
     logging.basicConfig(level=level, handlers=[handler])
+
+
+def add_no_sync(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--no-sync",
+        dest="set",
+        action="append_const",
+        const=f"{SYNC.name}=false",
+        default=argparse.SUPPRESS,
+        help="acknowledge writes without syncing them, as Apache Kafka does; this is faster, but a "
+        "power loss can lose them",
+    )
 
 
 def add_broker_options(parser: argparse.ArgumentParser) -> None:

@@ -83,7 +83,10 @@ class MovablePartition:
         self.cluster = ClusterImage()
         self.controller = Controller()
         self.home, self.target = self._directory("/home", HOME), self._directory("/target", TARGET)
-        clock, config = WallClock(), BrokerConfig({"node.id": str(NODE_ID)})
+        clock, config = (
+            WallClock(),
+            BrokerConfig({"node.id": str(NODE_ID), "kbroker.log.sync": "false"}),
+        )
         self.configs = configs = DynamicConfigs(config, lambda: self.cluster.image.configs)
         self.store = store = LogStore([self.home, self.target], clock)
         self.assignments = Assignments(self.controller, NODE_ID, lambda: 1)

@@ -83,13 +83,13 @@ async def end(cluster: SimCluster, producer: Producer, version: int, *, is_commi
     return where
 
 
-def assert_markers_arrive(version: int, *, is_commit: bool) -> None:
+def assert_markers_arrive(version: int, *, is_commit: bool, markers_max: int = 1) -> None:
     async def story(cluster: SimCluster) -> None:
         producer = await begin(cluster, version)
         where = await end(cluster, producer, version, is_commit=is_commit)
         for index in await led_by_others(cluster, where):
             found = await committed(cluster, where, index, is_whole)
-            assert found.last_stable_offset == 2
+            assert 1 < found.last_stable_offset <= 1 + markers_max
             assert len(found.aborted_transactions or ()) == (not is_commit)
 
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)

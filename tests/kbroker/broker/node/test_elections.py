@@ -199,6 +199,7 @@ def test_lowering_min_isr_advances_the_high_watermark_and_clears_the_elr() -> No
         # A replica that was eligible under the old minimum may lack records that the new one
         # commits.
         assert (await described(cluster, leader)).eligible_leader_replicas == []
+        await trio.sleep(0.1)  # an acks=1 write is acknowledged before its sync
         assert await readable_end(cluster, leader) == 1
         assert (await produce(cluster, leader, b"b")).error_code == ErrorCode.NONE
         gone.start()

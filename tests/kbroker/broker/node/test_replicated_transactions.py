@@ -52,6 +52,7 @@ def test_a_record_outside_a_transaction_fails_verification_at_a_remote_coordinat
     async def story(cluster: SimCluster) -> None:
         producer = await begin(cluster, 12)
         where = await end(cluster, producer, 12, is_commit=True)
+        await trio.sleep(1)  # until then, the coordinator asks for a retry
         for index, leader in (await led_by_others(cluster, where)).items():
             async with calling(cluster, leader) as caller:
                 producer.caller = caller

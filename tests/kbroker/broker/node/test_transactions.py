@@ -27,7 +27,9 @@ MINUTE_S = 60
 
 
 async def stable_end(client: Client, index: int = 0) -> int:
-    """Return the last stable offset."""
+    """Return the last stable offset, once the markers that are on their way are synced."""
+    await trio.testing.wait_all_tasks_blocked()
+    await trio.testing.wait_all_threads_completed()
     return (await read_committed(client, "t", index=index)).last_stable_offset
 
 
