@@ -19,6 +19,9 @@ from .shared.remote import add_bootstrap, open_cluster, run_client
 
 if TYPE_CHECKING:
     import argparse
+    from contextlib import AbstractAsyncContextManager
+
+    from kbroker.client.cluster import Cluster
 
 _EPILOG = """\
 The command prints the URL to open. See docs/console.md for what the console shows.
@@ -51,9 +54,13 @@ async def _serve(arguments: argparse.Namespace) -> None:
     decode = None if decoder is None else decoder.decode_in_thread
     registry = None if decoder is None else decoder.request
     encode = None if decoder is None else decoder.encode
-    console = Console(
-        partial(open_cluster, arguments), decode=decode, registry=registry, encode=encode
-    )
+
+    def connect() -> AbstractAsyncContextManager[Cluster]:
+        if decoder is not None:  # each call of the console connects
+            decoder.forget()
+        return open_cluster(arguments)
+
+    console = Console(connect, decode=decode, registry=registry, encode=encode)
     host, port = listen_address(arguments.listen, "--listen")
     host = host or arguments.http_host
     with closing(WebServer(host, port, arguments.allowed_hosts or "")) as server:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from contextlib import ExitStack, asynccontextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
 
 from kbroker.common.inputs import UserError, parse_topic
@@ -136,7 +137,7 @@ def drill(
             settings=keys,
             seed=planted,
             port=port,
-            beside=_registry if registry else None,
+            beside=partial(_registry, keys.get(SECURE_DIR)) if registry else None,
             encode_seed=encode,
             templates=texts,
             on_long_work=on_progress,
@@ -188,8 +189,10 @@ def _check_list(keyword: str, value: object) -> None:
 
 
 @asynccontextmanager
-async def _registry(hub: Hub, variables: dict[str, str]) -> AsyncIterator[None]:
+async def _registry(
+    secure_dir: str | None, hub: Hub, variables: dict[str, str]
+) -> AsyncIterator[None]:
     from kbroker.testing.serving import start_registry
 
-    variables[REGISTRY_URL_VARIABLE] = await start_registry(hub)
+    variables[REGISTRY_URL_VARIABLE] = await start_registry(hub, secure_dir)
     yield

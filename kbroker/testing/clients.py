@@ -8,6 +8,7 @@ from io import FileIO  # a fake file system replaces `open`, but not this
 from kbroker.harness.control.errors import unknown
 from kbroker.local.secure import SECRETS_FILE, USERS
 from kbroker.local.secure.clients import login_settings
+from kbroker.local.secure.registry import java_settings
 
 # The key of the address, by kind of client.
 CLIENTS = {
@@ -18,7 +19,7 @@ CLIENTS = {
 
 
 def client_settings(
-    bootstrap: str, secure_dir: str | None, client: str, user: str
+    bootstrap: str, secure_dir: str | None, client: str, user: str, registry_url: str | None = None
 ) -> dict[str, str]:
     """Return a client's settings. Raises InvalidArgument for an unknown client or user."""
     if client not in CLIENTS:
@@ -28,6 +29,8 @@ def client_settings(
     settings = {CLIENTS[client]: bootstrap}
     if secure_dir is not None:
         settings |= login_settings(secure_dir, user, passwords(secure_dir)[user])[client]
+    if client == "java" and registry_url is not None:  # which by default ignores a URL's login
+        settings |= java_settings(registry_url.partition("//")[2].rpartition("@")[0])
     return settings
 
 

@@ -248,7 +248,7 @@ class KafkaCluster(Operations):
 
     def client_settings(self, client: str = "librdkafka", user: str = ADMIN) -> dict[str, str]:
         """Return the address and any login for "librdkafka", "kafka-python" or "java"."""
-        return client_settings(self.bootstrap, self.secure_dir, client, user)
+        return client_settings(self.bootstrap, self.secure_dir, client, user, self._registry_url)
 
     def __repr__(self) -> str:
         return f"KafkaCluster({self.bootstrap!r})"

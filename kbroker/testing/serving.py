@@ -49,15 +49,20 @@ def run_hub(port: HubPort, wait_for_end: Callable[[], object]) -> None:
         trio.run(run)
 
 
-async def start_registry(hub: Hub) -> str:
+async def start_registry(hub: Hub, secure_dir: str | None = None) -> str:
     """Serve a schema registry on a free port for as long as the hub runs, and return its URL."""
     from kbroker.services.registry.service import RegistryService
     from kbroker.services.web.server import WebServer
 
     registry = RegistryService()
     with closing(WebServer("", 0)) as server:
+        url = server.url
+        if secure_dir is not None:
+            from kbroker.local.secure.directory import broker_key_in
+
+            url = registry.secure(url, broker_key_in(secure_dir))
         await hub.nursery.start(server.serve, registry.attach(hub, server.hosts))
-    return server.url
+    return url
 
 
 def _drilling(hub: Hub, name: str) -> RequestInterceptor:

@@ -156,7 +156,8 @@ def _plant(remote: Remote, plan: Plan) -> None:
 
 
 def _start_registry(remote: Remote, *owners: Kafka | KafkaCluster) -> None:
+    arguments = {"service": "registry", "secure_dir": owners[0].secure_dir}
     with starting():
-        url = remote.call("start_service", {"service": "registry"})["url"]
+        url = remote.call("start_service", arguments)["url"]
     for each in owners:
         each._registry_url = url

@@ -198,7 +198,8 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
             return await _plant_file(hub, **arguments)
         case "start_service":
             try:
-                return {"url": await hub.services[arguments["service"]](hub)}
+                start = hub.services[arguments["service"]]
+                return {"url": await start(hub, arguments.get("secure_dir"))}
             except UserError as error:
                 raise ControlError(str(error)) from error
         case "clients_finished":

@@ -87,8 +87,9 @@ class Hub:
         # Reaches the brokers of the cluster that are not under this hub.
         self.connect_other: Connect | None = None
         self.nodes: dict[int, Node] = {}
-        # What `kbroker.testing` can start beside the hub, by name. Each returns its URL.
-        self.services: dict[str, Callable[[Hub], Awaitable[str]]] = {}
+        # What `kbroker.testing` can start beside the hub, by name. Each takes the directory of a
+        # secure broker, and returns its URL.
+        self.services: dict[str, Callable[[Hub, str | None], Awaitable[str]]] = {}
         self.registry: Registry | None = None
         self.modes = Modes()
         self.checking: Checks | None = None

@@ -23,10 +23,11 @@ from kbroker.local.private_files import (
     update_private,
     write_private,
 )
-from kbroker.system.files import is_shared
+from kbroker.system.files import is_shared, make_private_directory
 
 from . import SECRETS_FILE, USERS
 from .clients import CA_FILE, command_config, login_settings
+from .registry import LOGIN_FILE, generated_login, java_settings
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -53,7 +54,7 @@ def open_directory(directory: str, hosts: Sequence[str] = ()) -> Secrets:
     """
     path = f"{directory}/{SECRETS_FILE}"
     try:
-        os.makedirs(directory, mode=0o700, exist_ok=True)
+        make_private_directory(directory)
         if not os.path.exists(path):
             _create(directory, hosts)
         found = _read(path)
@@ -74,6 +75,14 @@ def open_directory(directory: str, hosts: Sequence[str] = ()) -> Secrets:
                 "get a new certificate and new passwords."
             )
     return found
+
+
+def broker_key_in(directory: str) -> str:
+    """Return the broker's private key from a directory that has been opened. Raises UserError."""
+    try:
+        return _read(f"{directory}/{SECRETS_FILE}").broker
+    except (NotPrivate, OSError) as error:
+        raise UserError(f"Cannot read the secrets in {directory}: {error}") from error
 
 
 def _create(directory: str, hosts: Sequence[str]) -> None:
@@ -120,10 +129,15 @@ def _read(path: str) -> Secrets:
 
 def _client_files(directory: str, found: Secrets) -> Iterator[tuple[str, str]]:
     yield f"{directory}/{CA_FILE}", found.ca
+    if (login := generated_login(found.broker)) is not None:
+        yield f"{directory}/{LOGIN_FILE}", login
     for user in USERS:
         settings = login_settings(directory, user, found.passwords[user])
         lines = (f"{key}={value}\n" for key, value in settings["librdkafka"].items())
-        yield command_config(directory, user), properties_text(settings["java"])
+        yield (
+            command_config(directory, user),
+            properties_text(settings["java"] | java_settings(login)),
+        )
         yield f"{directory}/{user}.librdkafka.conf", "".join(lines)
         yield (
             f"{directory}/{user}.kafka-python.json",

@@ -24,6 +24,7 @@ import trio
 from kbroker.client.record_json.notes import Notes
 from kbroker.client.records.schema_ids import GUID_BYTES, ID_BYTES, is_framed, schema_id_in
 from kbroker.common.inputs import UserError
+from kbroker.local.secure.registry import LOGIN_VARIABLE
 
 from .budget import TooCostly
 from .cache import SizedCache
@@ -31,7 +32,7 @@ from .choosing import Catalogue, Chooser
 from .encoding import SUBJECTS_MAX, decode_payload, encode_record, no_subject, schema_hash
 from .errors import Code, RegistryError
 from .formats import source_of
-from .login import LOGIN_VARIABLE, basic_credentials, configured_login
+from .login import basic_credentials, configured_login
 from .schema import NUMBER_MAX, SCHEMA_BYTES_MAX, schema_from
 from .subjects import context_of
 
@@ -159,6 +160,13 @@ class Decoder:
         self._url = parts._replace(netloc=address)  # messages show it
         login = unquote_to_bytes(given) or login or configured_login()
         self._headers = {"Authorization": f"Basic {basic_credentials(login)}"} if login else {}
+        self.forget()
+
+    def forget(self) -> None:
+        """Fetch each schema again when it is next needed. Call this before reading more records.
+
+        A registry that was reset gives its ids to other schemas, and nothing tells of that.
+        """
         self._sources = SizedCache(self._fetch, FETCHED_BYTES_MAX)
 
     def decode(self, content: bytes, header: bytes | None = None) -> Decoded | None:

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import os
 from base64 import b64encode
-from typing import Final
 
 from kbroker.common.inputs import UserError
-
-LOGIN_VARIABLE: Final = "KBROKER_REGISTRY_LOGIN"
+from kbroker.local.secure.registry import LOGIN_VARIABLE, USER_INFO_KEY
 
 
 def configured_login() -> bytes | None:
@@ -20,6 +18,17 @@ def configured_login() -> bytes | None:
     if not (user and password):
         raise UserError(f"{LOGIN_VARIABLE} must be USER:PASSWORD.")
     return os.fsencode(text)
+
+
+def client_login(command_config: str | None) -> bytes | None:
+    """Return the login in the environment, or else that in a client's file. Raises UserError."""
+    if (login := configured_login()) is not None or command_config is None:
+        return login
+    if not os.path.isfile(command_config):  # a pipe can be read only once, for the brokers
+        return None
+    from kbroker.client.command_config import read_client_properties
+
+    return read_client_properties(command_config).get(USER_INFO_KEY, "").encode() or None
 
 
 def basic_credentials(login: bytes) -> str:

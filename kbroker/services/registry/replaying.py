@@ -61,6 +61,11 @@ class Replay:
                 self._has_gap |= reader.positions[_PARTITION] != self.position
                 self.position = reader.positions[_PARTITION]
 
+    async def is_truncated(self, cluster: Cluster) -> bool:
+        """Return True if the topic has lost records that were replayed. Raises ClientError."""
+        position = self.position
+        return await _end_offset(cluster) < position
+
     def overwriting_records(self) -> list[Record]:
         """Return the records that put the state's own values in place of the void ones."""
         return [self.state.record_for(json.loads(each)) for each in sorted(self._void_keys)]

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.local.secure.registry import generated_login
+
 from .api.app import registry_app
 from .attached import AttachedRegistry
 from .login import configured_login
@@ -22,6 +24,13 @@ class RegistryService:
         """Read the settings from the environment, except a given `login`. Raises UserError."""
         self.login = login or configured_login()
         self._validates = validates_new_schemas()
+
+    def secure(self, url: str, broker_key: str) -> str:
+        """Take the generated login unless there is one, and return `url` with what was taken."""
+        if self.login is not None or (login := generated_login(broker_key)) is None:
+            return url
+        self.login = login.encode()
+        return url.replace("//", f"//{login}@", 1)
 
     def attach(self, hub: Hub, hosts: Hosts) -> ASGIApp:
         """Give the hub its registry, and return the application that serves it."""

@@ -2,11 +2,13 @@
 
 Before its first decision, and after a write whose outcome is unknown, the store appends a record
 with its name and reads up to that record. So it has seen every id that was given, and an earlier
-writer learns that it has been replaced.
+writer learns that it has been replaced. If the topic is deleted or truncated, the state is read
+anew, and only the highest ids are kept: records in other topics may still have them.
 """
 
 from __future__ import annotations
 
+import logging
 import secrets
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Final, TypeVar
@@ -44,8 +46,11 @@ TOPIC_CONFIGS: Final = {"cleanup.policy": "compact", "max.message.bytes": str(8 
 REPLICAS_MAX: Final = 3
 TIMEOUT_S: Final = 30.0
 PEEK_S: Final = 5.0
+WATCH_S: Final = 2.0
 DECISIONS_MAX: Final = 3
 _TOPIC_RESOURCE: Final = 2
+
+logger = logging.getLogger("kbroker.registry.store")
 
 
 class Store:
@@ -60,10 +65,13 @@ class Store:
         self._loaded_at: int | None = None  # hub.resets
         self._is_certain = False  # no earlier write can still appear in the topic
         self._peeked: tuple[int, State] | None = None  # with hub.resets
+        self._watched: object = None  # the nodes' metadata offsets when the topic was last intact
+        self._topic_id: bytes | None = None  # as `_watch` last saw it
         self._write_lock = trio.Lock()
 
     async def read(self, look: Callable[[State], T]) -> T:
         """Call `look`. This needs no broker once the topic is loaded. Raises RegistryError."""
+        await self._watch()
         if self._loaded_at != self._hub.resets:
             async with self._write_lock:
                 await self._load()
@@ -75,6 +83,7 @@ class Store:
         Unlike `read`, this neither creates the topic nor waits for a reset, which may be waiting
         for the caller.
         """
+        await self._watch()
         resets = self._hub.resets
         if self._loaded_at == resets:
             self._peeked = None
@@ -92,16 +101,17 @@ class Store:
     async def change(self, decide: Callable[[State], tuple[T, list[Record]]]) -> T:
         """Call `decide`, and store the records that it returns. Raises RegistryError."""
         async with self._write_lock:
+            await self._watch()
             await self._load()
             for _ in range(DECISIONS_MAX):
-                basis = self._source, self._replay.position
+                basis = self._replay, self._replay.position
                 result, records = await self._call(decide)
                 if not records:
                     return result
                 await trio.to_thread.run_sync(check_readable, records)
                 async with self._connected() as cluster:
                     await self._synchronize(cluster)
-                    if basis == (self._source, self._replay.position):
+                    if basis == (self._replay, self._replay.position):
                         await self._append(cluster, records)
                         return result
         raise RegistryError(Code.STORE_FAILED, f"Another program keeps writing to {SCHEMAS_TOPIC}.")
@@ -110,6 +120,31 @@ class Store:
         async with self._state_lock:
             with within(Budget()):  # the thread inherits it
                 return await trio.to_thread.run_sync(function, self._replay.state)
+
+    async def _watch(self) -> None:
+        """Unload the state if its log is gone. It stays if the brokers do not respond.
+
+        A deletion and an election both change the metadata, so only then is the topic looked up.
+        """
+        if self._hub.is_read_only:
+            return
+        with trio.move_on_after(WATCH_S), suppress(ClientError, ControlError):
+            running = await self._hub.running()
+            offsets = {node.id: each["metadata_offset"] for node, each in running.items()}
+            if (watched := (self._hub.resets, offsets)) == self._watched:
+                return
+            async with self._hub.client() as cluster:
+                exists = await cluster.has_topic(SCHEMAS_TOPIC)
+                topic = cluster.topics[SCHEMAS_TOPIC] if exists else None
+                if (topic_id := None if topic is None else topic.topic_id) != self._topic_id:
+                    self._topic_id, self._peeked = topic_id, None
+                is_gone = self._source != (self._hub.resets, topic_id)
+                if topic is not None and not is_gone and topic.partitions[0].leader in offsets:
+                    is_gone = await self._replay.is_truncated(cluster)
+            if is_gone and self._loaded_at is not None:
+                self._loaded_at = None
+            else:
+                self._watched = watched
 
     async def _load(self) -> None:
         if self._loaded_at != self._hub.resets:
@@ -138,11 +173,19 @@ class Store:
     async def _synchronize(self, cluster: Cluster) -> None:
         await create_schemas_topic(cluster, self._hub.spread_metadata)
         source = self._hub.resets, (await cluster.topic(SCHEMAS_TOPIC)).topic_id
-        if source != self._source:
+        if source != self._source or await self._replay.is_truncated(cluster):
+            self._loaded_at, self._is_certain = None, False
             await cluster.retry(lambda: _check_topic(cluster))
             state = State((await cluster.refresh([SCHEMAS_TOPIC])).cluster_id)
+            # A reset or a restore takes back the records that have the ids, too.
+            if self._source is not None and self._source[0] == self._hub.resets:
+                state.last_ids.update(self._replay.state.last_ids)
+                logger.warning(
+                    "%s was deleted or truncated. The registry serves what is left of it, and "
+                    "does not give the ids of lost schemas again",
+                    SCHEMAS_TOPIC,
+                )
             self._source, self._replay = source, Replay(state, self._state_lock)
-            self._loaded_at, self._is_certain = None, False
         await self._replay.catch_up(cluster)
         if self._loaded_at is not None:
             self._check_writer()

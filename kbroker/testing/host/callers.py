@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.seed import seed_files
-from kbroker.services.registry.login import LOGIN_VARIABLE
+from kbroker.local.secure.registry import LOGIN_VARIABLE
 from kbroker.services.registry.validation import VALIDATE_VARIABLE
 from kbroker.testing.defaults import VARIABLES
 from kbroker.testing.process import Surroundings, surroundings

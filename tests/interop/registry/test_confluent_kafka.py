@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from confluent_kafka import Producer
@@ -20,6 +21,7 @@ from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, Proto
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf.message_factory import GetMessages
 
+from kbroker import testing
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from tests.interop.registry.protoc import compiled
 
@@ -113,3 +115,17 @@ def test_the_registry_client_checks_compatibility_and_deletes_subjects(served):
         assert registry.delete_version("s", 1) == 1
         assert registry.delete_subject("s") == [2]
         assert "s" not in registry.get_subjects()
+
+
+def test_the_registry_of_a_secure_broker_takes_its_url_or_its_file_and_refuses_a_stranger():
+    context = SerializationContext("t", MessageField.VALUE)
+    with testing.broker(secure=True, registry=True) as kafka:
+        with client(kafka) as writer:
+            value = AvroSerializer(writer, avro_record("R", count="int"))({"count": 3}, context)
+        bare = {"url": f"http://{kafka.registry_url.rpartition('@')[2]}"}
+        with SchemaRegistryClient(bare) as stranger, pytest.raises(SchemaRegistryError) as refusal:
+            stranger.delete_subject("t-value")
+        assert refusal.value.http_status_code == 401
+        login = {"basic.auth.user.info": Path(kafka.secure_dir, "registry.login").read_text()}
+        with SchemaRegistryClient(bare | login) as reader:
+            assert AvroDeserializer(reader)(value, context) == {"count": 3}

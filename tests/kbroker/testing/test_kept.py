@@ -25,6 +25,7 @@ from kbroker.harness.control.kept import archive
 from kbroker.harness.control.kept.opening import opened
 from kbroker.harness.control.operations import perform
 from kbroker.local import kept_files
+from kbroker.services.registry.decoding import Decoder
 from kbroker.system.current_run import RUN
 from kbroker.testing import broker, cluster
 
@@ -182,9 +183,8 @@ def test_an_artifact_opened_a_week_later_expires_nothing(kept, tmp_path, monkeyp
 @pytest.mark.slow
 def test_a_secure_cluster_without_a_majority_opens_read_only_with_its_schemas(kept):
     with cluster(topics=["orders:3"], node_ids=[4, 5, 7], secure=True, registry=True) as kafka:
-        schema = json.dumps({"schema": '"string"'}).encode()
-        url = f"{kafka.registry_url}/subjects/orders-value/versions"
-        urlopen(Request(url, schema, {"Content-Type": "application/json"})).close()
+        path = "/subjects/orders-value/versions"
+        assert Decoder(kafka.registry_url).request("POST", path, {"schema": '"string"'})[0] == 200
         kafka.stop(4)
         kafka.produce("orders", [{"value": b"\0\0\0\0\1\6abc", "partition": i} for i in range(3)])
         kafka.kill(5)

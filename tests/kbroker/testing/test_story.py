@@ -1,13 +1,10 @@
 """The timeline of a failed test, and the causes that its report names."""
 
-import json
 import socket
 import time
 import zipfile
 from contextlib import closing, suppress
 from datetime import timedelta
-from urllib.error import HTTPError
-from urllib.request import Request, urlopen
 
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
@@ -20,6 +17,7 @@ from kbroker.harness.control import journal
 from kbroker.harness.control.kept import archive, story, timeline
 from kbroker.harness.control.kept.steps import Action, Step
 from kbroker.harness.control.kept.timeline import fold
+from kbroker.services.registry.decoding import Decoder
 from kbroker.testing import ControlError, broker
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
@@ -212,13 +210,7 @@ def test_refused_logins_handshakes_and_schemas_are_named_without_secrets(fail):
         with socket.create_connection((kafka.host, kafka.port)) as plain, suppress(OSError):
             plain.sendall(bytes(64))
             plain.recv(100)
-        url, headers = (
-            f"{kafka.registry_url}/subjects/s/versions",
-            {"Content-Type": "application/json"},
-        )
-        with pytest.raises(HTTPError) as refused:
-            urlopen(Request(url, json.dumps({"schema": "{"}).encode(), headers))
-        refused.value.close()
+        Decoder(kafka.registry_url).request("POST", "/subjects/s/versions", {"schema": "{"})
         causes = "SASL login failed", "TLS handshake failed", "POST /subjects/s/versions: 422"
         waiting.until(lambda: all(e in "".join(kafka._remote.call("report", {})) for e in causes))
         del producer

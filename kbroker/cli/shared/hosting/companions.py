@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
@@ -147,9 +148,12 @@ class Companions:
             self._hosted.ended = EndedCommand(command, status, self._keep_dir)
 
     def announcement(self) -> str:
-        """Return lines of NAME=VALUE to print before `ready:`, without what the user has set."""
+        """Return lines of NAME=VALUE to print before `ready:`, without what the user has set.
+
+        A URL loses its login, which outlasts this process and so must not get into a log.
+        """
         new = (each for each in self.environment.items() if os.environ.get(each[0]) != each[1])
-        return "".join(f"{name}={value}\n" for name, value in new)
+        return "".join(f"{name}={re.sub('//[^/@]*@', '//', value)}\n" for name, value in new)
 
     def broker(self, settings: BrokerSettings) -> AbstractAsyncContextManager[Serving]:
         """Serve clients during the block. Raises UserError, and what `Broker` raises."""

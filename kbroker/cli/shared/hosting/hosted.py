@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import trio
 
 from kbroker.cli.shared.options.http_options import TOKEN_VARIABLE, URL_VARIABLE, listen_address
-from kbroker.common.inputs import UserError
 from kbroker.config.files.listener_texts import protocols_in_use
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.failure_report import report_lines
@@ -49,6 +48,8 @@ if TYPE_CHECKING:
 
     # Bound servers, each with what creates its application.
     Services = list[tuple[WebServer, Callable[[Hub], ASGIApp]]]
+    # Returns the private key of a secure broker. That of a cluster exists once its nodes run.
+    SecureKey = Callable[[], str]
 
 
 class EndedCommand(NamedTuple):
@@ -84,7 +85,7 @@ class Hosted:
     ) -> None:
         """Read the seed. Raises UserError.
 
-        The services add their variables to `environment` once they are bound. `registry_login`
+        The services add their variables to `environment` before they serve. `registry_login`
         replaces the login that the user has configured.
         """
         self._arguments = arguments
@@ -109,14 +110,14 @@ class Hosted:
         return stack.enter_context(closing(server))
 
     def _bind_services(
-        self, stack: ExitStack, keys: Mapping[str, str], *, is_secure: bool
+        self, stack: ExitStack, keys: Mapping[str, str], secure_key: SecureKey | None
     ) -> Services:
         """Take the addresses of all HTTP services that are asked for. Raises UserError."""
         services: Services = []
         if self._arguments.control is not None:
             services += self._bind_control(stack)
         if self._arguments.registry is not None:  # before the console, which decodes with it
-            services += self._bind_registry(stack, keys, is_secure=is_secure)
+            services += self._bind_registry(stack, keys, secure_key)
         if self._arguments.console is not None:
             services += self._bind_console(stack)
         return services
@@ -132,30 +133,29 @@ class Hosted:
         return [(server, lambda hub: control_app(hub, token, server.hosts))]
 
     def _bind_registry(
-        self, stack: ExitStack, keys: Mapping[str, str], *, is_secure: bool
+        self, stack: ExitStack, keys: Mapping[str, str], secure_key: SecureKey | None
     ) -> Services:
         require_registry("--registry")
+        from kbroker.local.secure.registry import LOGIN_VARIABLE
         from kbroker.services.registry.decoding import Decoder
-        from kbroker.services.registry.login import LOGIN_VARIABLE
         from kbroker.services.registry.service import RegistryService
+
+        def create_app(hub: Hub) -> ASGIApp:
+            url = server.url if secure_key is None else registry.secure(server.url, secure_key())
+            self._environment[REGISTRY_URL_VARIABLE] = url
+            self._registry = Decoder(server.url, registry.login).request
+            return registry.attach(hub, server.hosts)
 
         registry = RegistryService(self._registry_login)
         server = self._bind(stack, "registry")
-        is_open = registry.login is None and not server.hosts.is_local
-        if is_open and is_secure:
-            raise UserError(
-                "The registry of a secure broker needs a login unless it listens on loopback. "
-                f"Set {LOGIN_VARIABLE} to USER:PASSWORD."
-            )
+        is_open = registry.login is None and secure_key is None and not server.hosts.is_local
         if is_open and _restricts_clients(keys):
             logging.getLogger("kbroker").warning(
                 "the broker requires logins or ACLs, but anyone who reaches the registry at %s can "
                 "read, change and delete its schemas. Set %s to USER:PASSWORD",
                 *(server.url, LOGIN_VARIABLE),
             )
-        self._environment[REGISTRY_URL_VARIABLE] = server.url
-        self._registry = Decoder(server.url, registry.login).request
-        return [(server, lambda hub: registry.attach(hub, server.hosts))]
+        return [(server, create_app)]
 
     def _bind_console(self, stack: ExitStack) -> Services:
         require_extra("--console")
@@ -206,9 +206,9 @@ class Hosted:
     @asynccontextmanager
     async def broker(self, settings: BrokerSettings) -> AsyncIterator[Agent]:
         with ExitStack() as stack:
-            services = self._bind_services(
-                stack, settings.config.static, is_secure=settings.is_secure
-            )
+            keys = settings.config.static
+            secure_key = (lambda: keys["ssl.keystore.key"]) if settings.is_secure else None
+            services = self._bind_services(stack, keys, secure_key)
             async with (
                 self._hub(None, self._bind_metrics(stack)) as hub,
                 single_broker(hub, settings, self._seed) as agent,
@@ -222,7 +222,7 @@ class Hosted:
     async def serving(self, hub: Hub, keys: Mapping[str, str]) -> AsyncIterator[None]:
         """Run only the services, on a hub whose brokers have started. Raises UserError."""
         with ExitStack() as stack:
-            services = self._bind_services(stack, keys, is_secure=SECURE_DIR in keys)
+            services = self._bind_services(stack, keys, _secure_key(keys))
             services += self._bind_metrics(stack)
             async with _serving(services, hub):
                 self._started.set()
@@ -278,7 +278,7 @@ class Hosted:
                 return status
 
         with ExitStack() as stack:
-            services = self._bind_services(stack, settings, is_secure=SECURE_DIR in settings)
+            services = self._bind_services(stack, settings, _secure_key(settings))
             metrics = self._bind_metrics(stack)
             port = stack.enter_context(closing(HubPort()))
             path = write_hub_file(stack, port.address, options.get("directory") is None)
@@ -286,6 +286,14 @@ class Hosted:
             return run_cluster(
                 ports, keys, with_services, serve=serve_node, around=with_hub, **options
             )
+
+
+def _secure_key(keys: Mapping[str, str]) -> SecureKey | None:
+    if SECURE_DIR not in keys:
+        return None
+    from kbroker.local.secure.directory import broker_key_in
+
+    return lambda: broker_key_in(keys[SECURE_DIR])
 
 
 def _restricts_clients(keys: Mapping[str, str]) -> bool:

@@ -239,7 +239,7 @@ def test_the_function_passes_on_all_its_arguments(options_of_drill, tmp_path):
 def test_the_function_gives_the_suite_a_secure_broker_with_a_registry():
     script = 'test -f "$KBROKER_SECURE_DIR/admin.properties" && echo "$SCHEMA_REGISTRY_URL"'
     (baseline,) = drill(shell(script), secure=True, registry=True, only=["calm"]).drills
-    assert baseline.output.startswith("http://127.0.0.1:")
+    assert baseline.output.startswith("http://registry:")
 
 
 @pytest.mark.parametrize(

@@ -5,8 +5,10 @@ from concurrent.futures import ThreadPoolExecutor
 from uuid import UUID
 
 import pytest
+from confluent_kafka.admin import AdminClient
 
 from kbroker import testing
+from kbroker.compat.kit import waiting
 from kbroker.services.registry.decoding import Decoder
 from kbroker.services.registry.schema import Schema
 from kbroker.services.registry.state import Version, writer_record
@@ -45,6 +47,11 @@ def fill_topic(kafka, *entries):
     kafka.produce("_schemas", entries)
 
 
+def delete_topic(kafka):
+    admin = AdminClient(kafka.client_settings())
+    admin.delete_topics(["_schemas"])["_schemas"].result(waiting.TIMEOUT_S)
+
+
 def test_concurrent_registrations_get_different_ids(api):
     with ThreadPoolExecutor(8) as pool:
         ids = pool.map(lambda n: api.register(f"s{n}", record(f"R{n}")), range(16))
@@ -70,6 +77,70 @@ def test_the_id_of_a_deleted_schema_is_not_reused_after_compaction(api, shared):
     shared.compact("_schemas")
     shared.restore(shared.snapshot())
     assert api.register("b", record("B")) == 2
+
+
+@pytest.mark.parametrize("is_created_again", [False, True])
+def test_a_deleted_topic_takes_its_schemas_along_but_their_ids_are_not_reused(
+    api, shared, is_created_again
+):
+    assert (api.register("a", record("A")), api.register(":.c:a", record("A"))) == (1, 1)
+    delete_topic(shared)
+    if is_created_again:
+        shared.create_topics(["_schemas:1:cleanup.policy=compact"])
+    assert (api("GET /subjects"), api("GET /schemas/ids/1")) == ([], 40403)
+    shared.restore(shared.snapshot())  # the new topic knows the ids by itself
+    assert (api.register("b", record("B")), api.register(":.c:b", record("B"))) == (2, 2)
+
+
+def test_a_schema_that_is_registered_again_after_its_topic_was_deleted_is_stored(api, shared):
+    api.register("a", record("A"))
+    delete_topic(shared)
+    assert api.register("a", record("A")) == 2
+    shared.restore(shared.snapshot())
+    assert api("GET /subjects/a/versions/1")["id"] == 2
+
+
+def test_nothing_is_served_from_a_topic_that_was_replaced_by_an_unfit_one(api, shared):
+    api.register("a", record("A"))
+    delete_topic(shared)
+    shared.create_topics(["_schemas:1"])
+    assert api("GET /subjects") == api("GET /subjects") == 50001
+    delete_topic(shared)
+    assert api.register("b", record("B")) == 2
+
+
+@pytest.mark.slow
+def test_schemas_that_an_unclean_election_has_lost_are_not_served_nor_their_ids_reused():
+    settings = {
+        "default.replication.factor": 2,
+        "min.insync.replicas": 1,
+        "broker.session.timeout.ms": 3000,
+        "broker.heartbeat.interval.ms": 300,
+        "unclean.leader.election.enable": True,
+    }
+    topics = ["_schemas:1:cleanup.policy=compact"]
+    with testing.cluster(topics=topics, settings=settings, registry=True) as kafka:
+        api = Http(kafka.registry_url)
+        assert api.register("a", record("A")) == 1, api.message
+        listed = AdminClient(kafka.client_settings()).list_topics("_schemas", waiting.TIMEOUT_S)
+        replicas = listed.topics["_schemas"].partitions[0].replicas
+        ahead, behind = (kafka.nodes[each - 1] for each in replicas)
+        behind.stop()
+        assert api.register("b", record("B")) == 2, api.message
+        ahead.kill()
+        behind.start()
+        waiting.comes_to(lambda: api("GET /subjects"), ["a"], timeout_s=40)
+        assert api.register("c", record("C")) == 3, api.message
+
+
+def test_a_decoder_that_forgets_its_schemas_uses_the_new_meaning_of_an_id(api, shared):
+    api.register("a", record(a="int"))
+    decoder = Decoder(shared.registry_url)
+    assert decoder.decode(b"\0\0\0\0\1*").text == '{"a":21}'
+    shared.reset()
+    api.register("b", record(b="int"))
+    decoder.forget()
+    assert decoder.decode(b"\0\0\0\0\1*").text == '{"b":21}'
 
 
 def test_the_registry_serves_reads_but_fails_writes_while_the_broker_is_down(api, shared):

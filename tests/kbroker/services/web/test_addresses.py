@@ -243,15 +243,6 @@ ELSEWHERE = (
 )
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("nodes", [(), ("--nodes=1",)])
-def test_a_secure_registry_needs_a_login_unless_it_is_on_loopback(nodes):
-    done = run("run", "--secure", *nodes, "--registry=0", "true", program=ELSEWHERE)
-    assert (done.returncode, "Set KBROKER_REGISTRY_LOGIN" in done.stderr) == (1, True)
-    if not nodes:
-        assert run("run", "--secure", "--registry=0", "true").returncode == 0
-
-
 ACLS = (
     "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "--set=super.users=User:ANONYMOUS",
@@ -266,6 +257,7 @@ ACLS = (
         (("run", *ACLS, "--nodes=1"), "", True),
         (("drill", *ACLS, "--only=lost-response"), "", True),
         (("run", *ACLS), LOGIN, False),
+        (("run", "--secure"), "", False),
         (("run",), "", False),
     ],
 )

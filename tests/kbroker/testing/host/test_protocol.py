@@ -1,11 +1,9 @@
 """The host's methods, its errors and its limits."""
 
-import json
 import os
 import socket
 import subprocess
 import time
-import urllib.request
 
 import jsonschema
 import pytest
@@ -16,6 +14,7 @@ from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
 from kbroker.harness.control.json_schemas import Schemas
 from kbroker.harness.control.operations import OPERATIONS
+from kbroker.services.registry.decoding import Decoder
 from kbroker.system.processes import SIGKILL, send_signal
 from kbroker.testing.host.brokers import BROKERS_MAX, METHODS
 from kbroker.testing.host.lines import LINE_MAX, REQUESTS_MAX
@@ -138,8 +137,8 @@ def test_a_secure_cluster_has_logins_node_addresses_and_a_registry(host, start):
     producer.produce("orders", b"a")
     producer.flush(TIMEOUT_S)
     assert len(host.call(started["broker"], "records", topic="orders")["records"]) == 1
-    with urllib.request.urlopen(f"{started['registry_url']}/subjects") as response:
-        assert json.load(response) == []
+    assert Decoder(started["registry_url"]).request("GET", "/subjects") == (200, [])
+    assert f"//{settings['bob']['java']['basic.auth.user.info']}@" in started["registry_url"]
 
 
 def test_each_result_has_the_shape_that_the_description_gives(host, start):

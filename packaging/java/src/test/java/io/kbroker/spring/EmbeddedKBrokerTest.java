@@ -177,7 +177,9 @@ class EmbeddedKBrokerTest {
             assertNull(environment.getProperty("spring.kafka.bootstrap-servers"));
             assertEquals("SASL_SSL", environment.getProperty("spring.kafka.properties.security.protocol"));
             assertEquals(kafka.registryUrl(), environment.getProperty("spring.kafka.properties.schema.registry.url"));
-            assertNull(environment.getProperty("spring.kafka.properties.basic.auth.credentials.source"));
+            assertEquals("USER_INFO", environment.getProperty("spring.kafka.properties.basic.auth.credentials.source"));
+            String login = environment.getProperty("spring.kafka.properties.basic.auth.user.info");
+            assertEquals(URI.create(kafka.registryUrl()).getUserInfo(), login);
         }
     }
 
