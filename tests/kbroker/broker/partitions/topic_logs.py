@@ -64,7 +64,9 @@ class TopicLogs:
         self.disk.make_dir("/data")
         self.disk.fsync_dir("/")
         self.clock = WallClock()
-        self.config = BrokerConfig({"log.index.size.max.bytes": "4096"})
+        self.config = BrokerConfig(
+            {"log.index.size.max.bytes": "4096", "kbroker.log.sync": "false"}
+        )
         self.cluster = ClusterImage()
         services = new_services(
             config=self.config,
