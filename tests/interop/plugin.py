@@ -24,6 +24,9 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
         parser.getgroup("compat").addoption(
             "--rounds", type=int, default=1, help="how often each correct service is drilled"
         )
+        parser.getgroup("compat").addoption(
+            "--minutes", type=float, default=5, help="how long leaders move between the brokers"
+        )
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
