@@ -255,7 +255,9 @@ def added_brokers(
     ]
 
 
-def controller_in_place_of(node: Node, cluster: Sequence[Node]) -> Node:
+def controller_in_place_of(
+    node: Node, cluster: Sequence[Node], *, settings: Mapping[str, str]
+) -> Node:
     """Create an Apache Kafka controller with the id, directory and port of a static voter."""
     return Node(
         node.folder,
@@ -264,6 +266,7 @@ def controller_in_place_of(node: Node, cluster: Sequence[Node]) -> Node:
         ports=(node.port, node.controller_port),
         quorum=_static_quorum(cluster),
         roles=CONTROLLER,
+        settings=settings,
     )
 
 
