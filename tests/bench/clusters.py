@@ -9,8 +9,9 @@ from functools import partial
 from pathlib import Path
 from statistics import mean
 from tempfile import mkdtemp
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
+from kbroker.local.syncing import UNSYNCED
 from tests.bench import load
 from tests.bench.findings import Findings, at
 from tests.bench.rows import OURS, PEER
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
     from tests.bench.findings import Results
     from tests.bench.sizes import Sizes
     from tests.interop.quorum.nodes import Node
+
+T = TypeVar("T")
 
 NODES = frozenset({1, 2, 3})
 TOPIC = "bench-replicated"
@@ -68,17 +71,18 @@ def replication(columns: list[Column], folder: Path, sizes: Sizes) -> Results:
                 if is_fresh:
                     yield name, runs[0].findings(f"{row}.first")
                 yield name, Findings({f"{row}.warm-up": len(runs) * sizes.replicated_bytes / 1e9})
-            for name in _turns(names, HEADLINE_ROUNDS):
+            for name in turns(names, HEADLINE_ROUNDS):
                 work = producers[name](topic, records, RECORD_BYTES)
                 print(f"{name}: {row}.warm: {work.mb_per_s:.1f} MB/s", flush=True)
                 yield name, work.findings(f"{row}.warm")
-            for name in _turns(names, SINGLE_RUNS if partitions == 1 else 0):
+            for name in turns(names, SINGLE_RUNS if partitions == 1 else 0):
                 yield name, _single_records(clusters[name], topic, sizes)
 
 
 def _cluster(column: Column, folder: Path) -> AbstractContextManager[list[Node]]:
-    ours = frozenset[int]() if column.name == PEER else NODES
-    return cluster_admin.running(Path(mkdtemp(dir=folder)), ours=ours, python=column.python)
+    ours, settings = (frozenset[int](), {}) if column.name == PEER else (NODES, UNSYNCED)
+    own = Path(mkdtemp(dir=folder))
+    return cluster_admin.running(own, ours=ours, settings=settings, python=column.python)
 
 
 def _warm_up(run: Callable[[], load.Work], least: int, most: int) -> list[load.Work]:
@@ -99,5 +103,6 @@ def _single_records(cluster: list[Node], topic: str, sizes: Sizes) -> Findings:
     return Findings({f"replication.p{each}": at(times, each) for each in (50, 99)})
 
 
-def _turns(names: list[str], runs: int) -> list[str]:
-    return [name for run in range(runs) for name in (names[::-1] if run % 2 else names)]
+def turns(sides: list[T], runs: int) -> list[T]:
+    """Return the order of the runs, which is reversed in every other round."""
+    return [side for run in range(runs) for side in (sides[::-1] if run % 2 else sides)]

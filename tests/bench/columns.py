@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat import apache
 from kbroker.compat.brokers import ApacheKafka, CommandBroker, Kbroker
+from kbroker.local.syncing import UNSYNCED
 from kbroker.system.python import IS_JIT_TESTED, JIT_VARIABLE
 from tests.bench.load import output_of
 from tests.bench.parts import GROUPS
@@ -26,12 +27,13 @@ if TYPE_CHECKING:
 
 # A client that finds the default queue of 50 connections full waits a second before it retries.
 SETTINGS = {"socket.listen.backlog.size": "4096"}
+OUR_SETTINGS = SETTINGS | UNSYNCED  # as Apache Kafka, which does not sync by default
 _PACKAGES = ("kbroker", "controller", "storage", "wire")
 _KFAKE_PATH = "github.com/twmb/franz-go/pkg/kfake"
 _KFAKE_MODULE = Path(__file__).parent / "kfake"
 _ONLY_KBROKER = {"acls", "journal", "metrics", "registry", "control", "check"}
 _ONLY_KBROKER |= {"libraries", "failover", "reading"}
-_ANY_BROKER = GROUPS - _ONLY_KBROKER - {"tls", "handshakes", "image", "replication"}
+_ANY_BROKER = GROUPS - _ONLY_KBROKER - {"tls", "handshakes", "image", "replication", "syncing"}
 _OF_KFAKE = frozenset(
     {"start", "idle", "create-1000", "rss", "produce", "small", "consume", "single"}
     | {"produce-50", "fetch-50", "metadata-50", "growth-partitions", "growth-connections"}
@@ -63,13 +65,13 @@ def apache_kafka() -> Column:
 def kbroker(python: str | None = None) -> Column:
     """Describe this checkout under the running Python, or under another one."""
     interpreter = python or sys.executable
-    new = partial(Kbroker, settings=SETTINGS, python=interpreter)
+    new = partial(Kbroker, settings=OUR_SETTINGS, python=interpreter)
     prepare = partial(_compile_bytecode, interpreter)
     if python is None:
         return Column(OURS, new, GROUPS, prepare)
     version = output_of(python, "-c", "import sys; print(*sys.version_info[:2], sep='.')")
     # The fixtures' brokers run under the benchmark's own Python.
-    groups = (_ANY_BROKER | {"replication"}) - {"series", "fresh-test"}
+    groups = (_ANY_BROKER | {"replication", "syncing"}) - {"series", "fresh-test"}
     return Column(f"{OURS}-{version}", new, groups, prepare, python)
 
 
@@ -77,7 +79,7 @@ def kbroker_with_jit() -> Column | None:
     """Describe this checkout with CPython's JIT, if the running Python has a tested one."""
     if not (IS_JIT_TESTED and sys._jit.is_available()) or sys._jit.is_enabled():
         return None
-    new = partial(Kbroker, settings=SETTINGS, environment={JIT_VARIABLE: "1"})
+    new = partial(Kbroker, settings=OUR_SETTINGS, environment={JIT_VARIABLE: "1"})
     return Column(OURS_WITH_JIT, new, _WITH_JIT, lambda: f"`{JIT_VARIABLE}=1` in the JIT's column")
 
 

@@ -104,7 +104,7 @@ def _uncompiled(beside: Kbroker, sizes: Sizes) -> float:
 def without_compiled_scanner(beside: Kbroker) -> Iterator[BrokerProcess]:
     """Run a second kbroker, which cannot import its compiled scanner."""
     command = shlex.join([beside.python, "-c", UNCOMPILED, "serve"])
-    command += " --listen 127.0.0.1:{port} --data {data}"
+    command += " --listen 127.0.0.1:{port} --data {data} --no-sync"
     broker = CommandBroker(beside.folder / "uncompiled", name=OURS, command=command)
     broker.start()
     try:

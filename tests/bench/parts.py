@@ -69,6 +69,12 @@ def _replicated(partitions: int, title: str):
     yield from _work(f"replication.{partitions}.warm", f"{title}, warm", 1)
 
 
+def _synced(way: str, title: str, ratio: float | None):
+    yield _row(f"syncing.{way}.1", f"{title}: one partition", "MB/s", 1, ratio=ratio)
+    yield _row(f"syncing.{way}.12", f"{title}: twelve partitions", "MB/s", 1, ratio=ratio)
+    yield _row(f"syncing.{way}.single", f"{title}: one record at a time", "/s", 0, ratio=ratio)
+
+
 def _pauses(way: str, event: str):
     for role, title in (
         ("leader", "partitions that it led"),
@@ -115,6 +121,15 @@ PARTS = {
             _row("single.p50", "one record at a time, warm: p50", "ms", ratio=1.5),
             _row("single.p99", "one record at a time, warm: p99", "ms", ratio=1),
         ),
+    ),
+    "syncing": Part(
+        "Synced is kbroker's default with `--data`, and Apache Kafka with "
+        "`log.flush.interval.messages=1`. Unsynced is `--no-sync`, and Apache Kafka's default. "
+        f"Each broker has one long-lived Java producer, which writes {_FULL.synced_bytes // 10**6} "
+        f"MB of 1 KB records in a run, with `acks=all` and default batches. A run of single "
+        f"records has {_FULL.synced_records:,} of 100 B. The four brokers take turns, after three "
+        "rounds to warm up.",
+        (*_synced("on", "synced", 1.3), *_synced("off", "unsynced", None)),
     ),
     "keyed": Part(
         "librdkafka writes 600,000 keyed JSON values of about 40 B to one partition, in batches of "
@@ -339,9 +354,9 @@ PARTS = {
         ),
     ),
     "failover": Part(
-        "Settings are the defaults. A Java producer writes with `acks=all` while three groups "
-        "commit offsets. A pause is the longest time without an acknowledgement, and includes the "
-        "client's retry backoff.",
+        "Settings are the defaults, so writes are synced. A Java producer writes with `acks=all` "
+        "while three groups commit offsets. A pause is the longest time without an "
+        "acknowledgement, and includes the client's retry backoff.",
         (
             *_pauses("killed", "a node gets `kill -9`"),
             *_pauses("stopped", "a node stops cleanly"),

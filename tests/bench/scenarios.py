@@ -25,6 +25,7 @@ from tests.bench import (
     reading,
     rolls,
     stalls,
+    syncing,
     tls,
     transactions,
     web,
@@ -186,6 +187,7 @@ SCENARIOS = (
 # These groups start their own brokers, of the given columns, and make their own rounds.
 COMPARISONS: dict[str, Callable[[list[Column], Path, Sizes], Results]] = {
     "producers": cells.compare,
+    "syncing": syncing.compare,
     "image": image,
     "libraries": libraries.starts,
     "failover": clusters.pauses,

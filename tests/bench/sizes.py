@@ -48,6 +48,8 @@ class Sizes:
     further_starts: int = 200
     spring_starts: int = 7  # after its first
     failovers: int = 24
+    synced_bytes: int = 30_000_000  # of a run
+    synced_records: int = 2_000  # one at a time
     replicated_bytes: int = 100_000_000  # of a run
     replicated_warm_ups: int = 21  # at least, for Apache Kafka, which gets faster for 2 GB
     replicated_warm_ups_max: int = 30  # for each topic
@@ -88,6 +90,8 @@ QUICK = Sizes(
     further_starts=3,
     spring_starts=1,
     failovers=4,
+    synced_bytes=1_000_000,
+    synced_records=20,
     replicated_bytes=2_000_000,
     replicated_warm_ups=1,
     replicated_warm_ups_max=3,
