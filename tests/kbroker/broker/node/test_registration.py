@@ -65,7 +65,7 @@ async def test_a_broker_that_takes_long_to_start_is_not_fenced_meanwhile(
     async with machine.broker(*(TopicSpec(f"t{i}", 1) for i in range(6))) as client:
         response = await metadata(client, "t5")
         assert response.topics[0].partitions[0].leader_id == 1
-        assert (await client.produce("t5", one(b"x")))[0] is ErrorCode.NONE
+        assert (await client.produce("t5", one(b"x"), acks=1))[0] is ErrorCode.NONE
 
 
 async def test_a_broker_starts_even_if_one_fsync_outlasts_its_session(
