@@ -23,9 +23,11 @@ async def handle(request: Message, ctx: RequestContext) -> Message:
 
 
 def refuse(request: Any, version: int, code: ErrorCode, message: str | None) -> Message:
-    from kbroker.broker.coordinators.share.apis import API_OF_REQUEST, parts_of
+    from kbroker.broker.coordinators.share.apis import API_OF_REQUEST, entries_of
 
     api = API_OF_REQUEST[type(request)]
-    results = {place: api.failure(place[1], code, message) for place in parts_of(request.topics)}
+    results = {
+        place: api.failure(place[1], code, message) for place, _ in entries_of(request.topics)
+    }
     response: Message = api.response(results)
     return response

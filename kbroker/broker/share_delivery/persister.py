@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.coordinators.runtime.peers import until_replaced
-from kbroker.broker.coordinators.share.apis import DELETE, INITIALIZE, parts_of
+from kbroker.broker.coordinators.share.apis import DELETE, INITIALIZE, entries_of
 from kbroker.broker.coordinators.share.records import ShareKey
 from kbroker.broker.errors import refusal
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
@@ -104,7 +104,7 @@ class Persister:
 
     async def _send_to(self, broker_id: int, api: StateApi, group_id: str, parts: Parts) -> Parts:
         if broker_id == self._context.config.node_id:
-            return await self._local.serve(api, group_id, parts)
+            return await self._local.serve(api, group_id, parts.items())
         if broker_id < 0:
             return {
                 each: api.failure(each[1], ErrorCode.COORDINATOR_NOT_AVAILABLE) for each in parts
@@ -139,9 +139,8 @@ class Persister:
             outgoing.is_sent = True
             try:
                 request = api.request(group_id, outgoing.parts)
-                outgoing.results = parts_of(
-                    (await self._context.peers.ask(broker_id, request)).results
-                )
+                response = await self._context.peers.ask(broker_id, request)
+                outgoing.results = dict(entries_of(response.results))
             except Exception as error:
                 code = refusal(error, f"a request for the state of share group {group_id!r}").code
                 outgoing.results = {each: api.failure(each[1], code) for each in outgoing.parts}

@@ -13,7 +13,7 @@ from kbroker.wire.messages import write_share_group_state as write
 from .shard import StateShard
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Iterator
 
     from kbroker.broker.coordinators.runtime.result import Now
     from kbroker.wire.errors import ErrorCode
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from .shard import Decision
 
 Parts = dict[tuple[bytes, int], Any]  # the PartitionData or PartitionResult of each partition
+Entry = tuple[tuple[bytes, int], Any]  # an item of Parts
 
 
 class StateApi(NamedTuple):
@@ -47,9 +48,9 @@ class StateApi(NamedTuple):
         )
 
 
-def parts_of(topics: Iterable[Any]) -> Parts:
-    """Return the partitions in the topics of a request or a response."""
-    return {(topic.topic_id, each.partition): each for topic in topics for each in topic.partitions}
+def entries_of(topics: Iterable[Any]) -> Iterator[Entry]:
+    """Yield the partitions in the topics of a request or a response, with repetitions."""
+    return (((each.topic_id, part.partition), part) for each in topics for part in each.partitions)
 
 
 def nested(parts: Parts, topic_class: type[Any]) -> list[Any]:

@@ -20,7 +20,7 @@ from kbroker.storage.record.compression import Codec
 from kbroker.turns.driver import ORDINARY_LOGS, Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 
-from .apis import API_OF_REQUEST, INITIALIZE, parts_of
+from .apis import API_OF_REQUEST, INITIALIZE, entries_of
 from .records import ShareKey, encode
 from .replay import StateReplay
 from .shard import StateShard
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
     from kbroker.controller.image.metadata_image import MetadataImage
 
-    from .apis import Parts, StateApi
+    from .apis import Entry, Parts, StateApi
 
 
 log = logging.getLogger("kbroker.share")
@@ -81,24 +81,30 @@ class ShareCoordinator(Coordinator[StateShard]):
         """Serve a request of any of the five APIs. One with an empty field gets no results."""
         api = API_OF_REQUEST[type(request)]
         is_complete = api is INITIALIZE or all(topic.partitions for topic in request.topics)
-        parts = parts_of(request.topics) if request.group_id and is_complete else {}
-        return api.response(await self.serve(api, request.group_id, parts))
+        entries = entries_of(request.topics if request.group_id and is_complete else ())
+        return api.response(await self.serve(api, request.group_id, entries))
 
-    async def serve(self, api: StateApi, group_id: str, parts: Parts) -> Parts:
-        """Decide on each partition, and return the results once they are committed."""
+    async def serve(self, api: StateApi, group_id: str, entries: Iterable[Entry]) -> Parts:
+        """Decide on each entry in order, and return the results once they are committed.
+
+        Kafka merges waiting calls into one request, also several for one partition, and gives them
+        all that partition's result. So the result is an error if any of its entries has failed.
+        """
         results: Parts = {}
         waits: list[tuple[tuple[bytes, int], CoordinatedPartition[StateShard], CommitFuture]] = []
         turns = Turns(ORDINARY_LOGS)
-        for place, part in parts.items():
+        for place, part in entries:
             await turns.step()
             key = ShareKey(group_id, *place)
             partition = self._partition(str(key))
             if isinstance(partition, ErrorCode):
-                results[place] = _unable(api, key.partition, partition)
+                result = _unable(api, key.partition, partition)
             else:
-                results[place] = self._decide(api, partition, key, part)
+                result = self._decide(api, partition, key, part)
                 if not partition.is_all_committed:
                     waits.append((place, partition, partition.last_written))
+            if place not in results or not results[place].error_code:
+                results[place] = result
         deadline_s = self._runtime.commit_deadline_s()
         for place, partition, wait in waits:
             if error := await self._runtime.wait_committed(partition, wait, deadline_s):
