@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.broker.coordinators.share.batches import ACQUIRED, AVAILABLE
 from kbroker.wire.messages.share_fetch import AcquiredRecords
@@ -11,6 +11,10 @@ if TYPE_CHECKING:
     from .log_scan import LogScan
     from .settings import Settings
     from .window import Span, Window
+
+# The most offsets that a fetch locks beyond those it asks for. Java's consumer makes an object for
+# each, and a batch or a released range can span millions that compaction has removed.
+EXCESS_MAX: Final = 100_000
 
 
 class Demand(NamedTuple):
@@ -71,7 +75,7 @@ def _admit(window: Window, scan: LogScan, count: int, demand: Demand) -> None:
     """Extend the window by the batches that hold the next `count` offsets."""
     if count <= 0:
         return
-    last = scan.batch_end(window.end_offset + count - 1)
+    last = scan.rounded(window.end_offset + count - 1)
     step = count if demand.is_exact else max(demand.batch_size, 1)
     while window.end_offset <= last:
         window.extend(scan.batch_end(min(window.end_offset + step - 1, last)))
@@ -91,10 +95,10 @@ def _choose(
         if demand.is_exact:
             last = min(last, span.first + wanted - 1)
         elif not span.deliveries:
-            last = min(last, scan.batch_end(span.first + max(wanted, 1) - 1))
-        last = min(last, scan.batch_end(last))
+            last = min(last, scan.rounded(span.first + max(wanted, 1) - 1))
+        last = min(last, scan.batch_end(last), span.first + wanted + EXCESS_MAX - 1)
         if last < span.first:
-            break  # the byte limit or the end of the segment
+            break  # a gap, a limit, or the end of the segment
         chosen += window.isolate(span.first, last)
         wanted -= span.size
         if suspects:

@@ -39,9 +39,20 @@ class LogScan:
     @property
     def first_offset(self) -> int:
         """The first offset that may have a record. Compaction has removed any before it."""
-        header = self._headers[0]
+        return max(self.offset, self._base_offset(0))
+
+    def rounded(self, offset: int) -> int:
+        """Like `batch_end`, but for an offset in a gap, return the last offset before that gap."""
+        last = self.batch_end(offset)
+        index = bisect_left(self._last_offsets, last)
+        return (
+            self._last_offsets[index - 1] if index and offset < self._base_offset(index) else last
+        )
+
+    def _base_offset(self, index: int) -> int:
+        header = self._headers[index]
         # In older formats, the header of a compressed batch has only its last offset.
-        return max(self.offset, header.base_offset) if header.magic == MAGIC else self.offset
+        return header.base_offset if header.magic == MAGIC else 0
 
     def batch_end(self, offset: int) -> int:
         """Return the last offset of the batch that reaches `offset`, or else of the last batch."""
