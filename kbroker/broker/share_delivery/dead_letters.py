@@ -56,26 +56,20 @@ class Source(NamedTuple):
 
 async def send_dead_letters(
     context: ShareContext, source: Source, ranges: list[DeadLetters]
-) -> None:
-    """Write one record for each offset. Log a warning and return if the queue does not take them.
+) -> tuple[list[DeadLetters], RequestError | None]:
+    """Write one record for each offset, from the lowest. Return what is left, and why.
 
-    The caller archives the records in either case, so that a broken queue cannot stall the group.
+    Nothing is left once the group has no queue any more.
     """
     unsent = sorted(ranges, reverse=True)
     while unsent and (name := source.settings.dead_letter_topic):
         try:
             unsent = await _send_to_leader(context, source, name, unsent)
         except RequestError as error:
-            log.warning(
-                "share group %s: records of %s from offset %d are archived without a dead "
-                "letter: %s",
-                source.key.group_id,
-                source.replica,
-                unsent[-1].first,
-                error,
-            )
-            return
+            if source.settings.dead_letter_topic == name:
+                return unsent, error
         await trio.lowlevel.checkpoint()
+    return [], None
 
 
 async def _send_to_leader(
@@ -171,25 +165,29 @@ def _next_records(
 
 
 def _contents(source: Source, first: int, last: int) -> tuple[Contents, int]:
-    """Read some originals from `first` on. Return them and the last offset that was looked for."""
+    """Read some originals from `first` on. Return them and the last offset that was looked for.
+
+    Raises StorageError if the log is unreadable. A batch that cannot be decoded, which may be why
+    its records were rejected, has nothing to copy.
+    """
     contents: Contents = {}
     if not source.settings.copies_dead_letters:
         return contents, last
     size = 0
-    try:
-        bytes_max = source.replica.log.config.max_decompressed_batch_bytes
-        for batch in source.replica.log.batches(first):
-            header = any_format.header_of(batch)
+    bytes_max = source.replica.log.config.max_decompressed_batch_bytes
+    for batch in source.replica.log.batches(first):
+        header = any_format.header_of(batch)
+        try:
             if not header.is_control:
                 for offset, key, value in any_format.key_values(batch, header, bytes_max):
                     if offset >= source.replica.log_start_offset:  # deleted ones stay deleted
                         contents[offset] = key, value
                     size += len(key or b"") + len(value or b"")
-            size += HEADER
-            if header.last_offset >= last or size >= READ_BYTES:
-                return contents, header.last_offset
-    except StorageError as error:
-        log.warning("%s: cannot read the records for dead letters: %s", source.replica, error)
+        except StorageError as error:
+            log.warning("%s: dead letters lack their originals: %s", source.replica, error)
+        size += HEADER
+        if header.last_offset >= last or size >= READ_BYTES:
+            return contents, header.last_offset
     return contents, last
 
 

@@ -8,6 +8,7 @@ and the next fetch loads it again.
 
 from __future__ import annotations
 
+import logging
 import math
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
@@ -30,7 +31,7 @@ from .acquisition import acquire
 from .dead_letters import Source, send_dead_letters
 from .log_scan import LogScan
 from .persister import BACKOFF_MAX_S, UNAVAILABLE
-from .window import Window
+from .window import DELETED_SPANS_MAX, Window
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
@@ -57,6 +58,9 @@ _CLIENT_ERRORS: Final = {
     ErrorCode.FENCED_LEADER_EPOCH: ErrorCode.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.FENCED_STATE_EPOCH: ErrorCode.NOT_LEADER_OR_FOLLOWER,
 }
+DEAD_LETTER_RETRY_S: Final = 5.0
+
+log = logging.getLogger("kbroker.share")
 
 
 class WaitingFetch(Protocol):
@@ -111,6 +115,7 @@ class SharePartition:
         self._next_save = Save()
         self._running_save: Save | None = None
         self._dead_letters: list[DeadLetters] = []
+        self._is_queue_failing = False
         self._lock_due_ms = math.inf  # no lock expires earlier
         self._guard = StallGuard()
         self._is_retiring = False
@@ -125,8 +130,9 @@ class SharePartition:
 
     @property
     def is_settled(self) -> bool:
-        """Whether nothing is left to be written."""
-        is_busy = self.window.unsaved or self._running_save or self._dead_letters
+        """Whether nothing is left that can be written. A load finds unsent dead letters again."""
+        is_sending = self._dead_letters and not self._is_queue_failing
+        is_busy = self.window.unsaved or self._running_save or is_sending
         return self.error is not None or not is_busy
 
     def check_open(self) -> None:
@@ -139,7 +145,8 @@ class SharePartition:
 
     def next_offset(self) -> int | None:
         """Return the first offset that can be acquired now, or None."""
-        if not self.is_loaded:
+        # The window bounds unsent dead letters only until retention passes their records.
+        if not self.is_loaded or len(self._dead_letters) > DELETED_SPANS_MAX:
             return None
         settings = self.settings
         if self.window.start_offset < self.replica.log_start_offset:
@@ -257,16 +264,34 @@ class SharePartition:
                 await trio.lowlevel.checkpoint()  # skipping aborted records can go on for long
 
     async def _archive(self) -> None:
+        """Finish records once their dead letters are written. Until then they hold the window."""
         while True:
             while not self._dead_letters:
                 await self._archiver.park()
             letters = list(self._dead_letters)
             source = Source(self.key, self.replica, self._shared.settings)
-            await send_dead_letters(self._shared.context, source, letters)
-            del self._dead_letters[: len(letters)]
+            unsent, error = await send_dead_letters(self._shared.context, source, letters)
+            self._dead_letters[: len(letters)] = unsent
+            sent_end = min(unsent).first if unsent else max(letters).last + 1
             for each in letters:
-                self.window.archive(each.first, each.last, ARCHIVING)
+                if each.first < sent_end:
+                    self.window.archive(each.first, min(each.last, sent_end - 1), ARCHIVING)
             self._save_soon()
+            if error is not None and not self._is_queue_failing:
+                log.error(
+                    "share group %s: %s cannot finish the records from offset %d until their dead "
+                    "letters are written: %s; fix the queue, or delete the group's "
+                    "errors.deadletterqueue.topic.name to drop them",
+                    self.key.group_id,
+                    self.replica,
+                    sent_end,
+                    error,
+                )
+            self._is_queue_failing = error is not None
+            if self._is_queue_failing:
+                if self._is_retiring:
+                    self.retire()
+                await trio.sleep(DEAD_LETTER_RETRY_S)
 
     async def _load(self) -> None:
         part = read.PartitionData(partition=self.key.partition, leader_epoch=self.leader_epoch)

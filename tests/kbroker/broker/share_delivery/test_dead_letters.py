@@ -4,10 +4,12 @@ import pytest
 import trio
 
 from kbroker.broker.share_delivery import dead_letters
+from kbroker.broker.share_delivery.partition import DEAD_LETTER_RETRY_S
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ResourceType
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from tests.kbroker.broker.context import NOW_MS
 from tests.sim.clients.share_session import REJECT, RELEASE
@@ -74,15 +76,65 @@ async def test_the_dead_letter_topic_is_created_if_auto_creation_is_enabled(auto
     ("name", "problem"),
     [("dlq.plain", "does not have"), ("dlq.absent", "does not exist"), ("t", "must begin")],
 )
-async def test_an_unusable_dead_letter_topic_does_not_stall_the_share_group(
+async def test_a_record_is_not_finished_until_its_dead_letter_is_written(
     autojump_clock, caplog, name, problem
 ):
     async with running(
-        config={KEY + "topic.name": name}, topics=[TopicSpec("dlq.plain", 1)]
+        config={KEY + "topic.name": name}, topics=[TopicSpec("dlq.plain", 1), QUEUE]
     ) as rig:
         await reject(rig, 1)
+        await trio.sleep(20)
+        assert await rig.lag() == 1
+        assert caplog.text.count(f"dead letters are written: topic {name!r} {problem}") == 1
+        await rig.configure(CONFIG)
+        await trio.sleep(DEAD_LETTER_RETRY_S)
+        assert (await rig.lag(), len(await rig.records("dlq.t"))) == (0, 1)
+
+
+async def test_records_that_wait_for_a_queue_are_finished_when_the_group_has_none(autojump_clock):
+    async with running(config=CONFIG) as rig:
+        await reject(rig, 1)
+        assert await rig.lag() == 1
+        await rig.configure({KEY + "topic.name": ""})
+        await trio.sleep(DEAD_LETTER_RETRY_S)
         assert await rig.lag() == 0
-        assert f"without a dead letter: topic {name!r} {problem}" in caplog.text
+
+
+async def test_dead_letters_outlast_a_long_failure_of_the_queue_and_are_written_once(
+    autojump_clock, monkeypatch
+):
+    produce, until_s = dead_letters._produce, trio.current_time() + 40
+    batches = []
+
+    async def fail_after_one_batch(*arguments):
+        if batches and trio.current_time() < until_s:
+            raise RequestError(ErrorCode.NOT_ENOUGH_REPLICAS)
+        batches.append(await produce(*arguments))
+
+    monkeypatch.setattr(dead_letters, "_produce", fail_after_one_batch)
+    async with running(config=CONFIG, topics=[QUEUE]) as rig:
+        await reject(rig, 600, 600, 600)
+        await trio.sleep(30)
+        assert await rig.lag() == 2
+        await trio.sleep(30)
+        assert (await rig.lag(), len(await rig.records("dlq.t"))) == (0, 3)
+
+
+async def test_an_idle_group_with_a_broken_queue_is_unloaded_and_keeps_its_dead_letters(
+    autojump_clock,
+):
+    async with running(config=CONFIG | {KEY + "topic.name": "t"}, topics=[QUEUE]) as rig:
+        await rig.produce(1)
+        session = await rig.session()
+        await session.fetch()
+        await session.acknowledge((0, 0, REJECT))
+        await session.caller.stream.aclose()
+        await trio.sleep(1)
+        await rig.configure(CONFIG)
+        await trio.sleep(2 * DEAD_LETTER_RETRY_S)
+        assert (await rig.lag(), await rig.records("dlq.t")) == (1, [])
+        assert await (await rig.session()).fetch() == []
+        assert (await rig.lag(), len(await rig.records("dlq.t"))) == (0, 1)
 
 
 async def test_no_dead_letters_are_written_at_share_version_1(autojump_clock):
