@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.streams.topology import named_topics
-from kbroker.broker.coordinators.group.streams.validation import check_topic_names
+from kbroker.broker.coordinators.group.streams.validation import check_size, check_topic_names
 from kbroker.broker.handlers import streams_group_heartbeat
 from kbroker.wire.messages.streams_group_describe import (
     DescribedGroup,
@@ -27,6 +27,7 @@ def heartbeat(request: StreamsGroupHeartbeatRequest, call: Call) -> Result:
     """Require Read on the group, Describe on each topic, and Create for missing internal topics."""
     if not call.access.allows(READ, GROUP, request.group_id):
         return call.refuse(request, GROUP)
+    check_size(request, call.ctx.services.configs)
     check_topic_names(request.topology)  # Kafka reports an invalid name before a denied one
     if not _may_describe(named_topics(request.topology), call):
         return call.refuse(request, TOPIC)

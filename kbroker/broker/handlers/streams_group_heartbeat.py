@@ -40,6 +40,7 @@ async def handle(
     services = ctx.services
     if not STREAMS.is_enabled(services.config, services.image):
         return StreamsGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
+    STREAMS.rules_class.check_size(request, services.configs)
     STREAMS.rules_class.check_heartbeat(request, services.config.release.behaviour)
     missing: list[CreatableTopic] = []
     result = services.groups.decide_modern(

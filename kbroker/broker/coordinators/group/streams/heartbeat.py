@@ -20,7 +20,7 @@ from .members import NEW_MEMBER, needs_rebalance, updated_member, updated_progre
 from .reconciliation import reconcile
 from .settings import settings_of
 from .status import StatusCode
-from .targets import INITIAL_DELAY, update_targets
+from .targets import HEARTBEAT_TASKS_MAX, INITIAL_DELAY, LARGE_ASSIGNMENT, update_targets
 from .tasks import Tasks, by_subtopology
 from .topology import by_id, to_record
 from .validation import check_owned_tasks
@@ -144,10 +144,18 @@ class Heartbeat:
         if self._starts_delay or rules.timers.is_set(group.group_id, WHOLE_GROUP, INITIAL_DELAY):
             self._report(StatusCode.ASSIGNMENT_DELAYED, f"{delayed} initial rebalance delay.")
         elif rules.is_assignment_due(group, self._change.now):
-            progress = ChainMap({self._member_id: self._progress}, group.progress)
-            update_targets(rules, self._change, layout, progress)
+            if sum(layout.task_counts.values()) > HEARTBEAT_TASKS_MAX:
+                self._change.after_write(self._assign_soon)
+                self._report(StatusCode.ASSIGNMENT_DELAYED, "Assignment delayed due to its size.")
+            else:
+                progress = ChainMap({self._member_id: self._progress}, group.progress)
+                update_targets(rules, self._change, layout, progress)
         elif group.assignment_epoch < group.epoch:
             self._report(StatusCode.ASSIGNMENT_DELAYED, f"{delayed} assignment interval.")
+
+    def _assign_soon(self) -> None:
+        now_ms = self._change.now.timer_ms
+        self._rules.timers.set(self._group.group_id, WHOLE_GROUP, LARGE_ASSIGNMENT, now_ms)
 
     def _reconcile(self) -> bool:
         """Move the member towards its target. Return True if that changes its tasks."""

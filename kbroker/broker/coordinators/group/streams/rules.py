@@ -14,8 +14,8 @@ from .description import describe_group
 from .group import CURRENT, StreamsGroup
 from .heartbeat import Heartbeat
 from .reconciliation import assignment_epochs, suspend
-from .targets import INITIAL_DELAY, update_targets
-from .validation import check_heartbeat
+from .targets import INITIAL_DELAY, LARGE_ASSIGNMENT, update_targets
+from .validation import check_heartbeat, check_size
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -36,6 +36,7 @@ class StreamsRules(ModernRules[StreamsGroup]):
 
     group_class = StreamsGroup
     check_heartbeat = staticmethod(check_heartbeat)
+    check_size = staticmethod(check_size)
 
     def describe(self, group_id: str, committed_end: int) -> DescribedGroup:
         group, latest = (
@@ -108,7 +109,7 @@ class StreamsRules(ModernRules[StreamsGroup]):
         return None
 
     def on_timer(self, group: StreamsGroup, due: TimerDue, now: Now) -> Change[Any]:
-        if due.name != INITIAL_DELAY:
+        if due.name not in (INITIAL_DELAY, LARGE_ASSIGNMENT):
             return super().on_timer(group, due, now)
         with Change(group, now) as change:
             if group.members and group.layout and self.is_assignment_due(group, now):

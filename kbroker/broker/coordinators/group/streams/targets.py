@@ -25,6 +25,10 @@ if TYPE_CHECKING:
 log = logging.getLogger("kbroker.groups")
 
 INITIAL_DELAY: Final = "initial delay"  # the timer that holds back an empty group's assignment
+# Above this many tasks, the targets get a batch of their own, from a timer that is due at once.
+# Together with a member's current assignment, they could exceed max.message.bytes.
+HEARTBEAT_TASKS_MAX: Final = 10_000
+LARGE_ASSIGNMENT: Final = "large assignment"
 
 
 def update_targets(

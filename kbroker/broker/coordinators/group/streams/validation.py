@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 from collections import Counter
+from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.group.modern.group import JOIN_EPOCH, STATIC_LEAVE_EPOCH
 from kbroker.broker.coordinators.group.modern.membership import check_not_blank
+from kbroker.broker.coordinators.group.modern.sizes import check_storable, text_sizes
 from kbroker.broker.coordinators.group.modern.validation import check_common_fields, invalid_request
 from kbroker.controller.topic_names import INTERNAL_TOPICS, invalid_topic_name
 
+from .layout import TASKS_MAX
 from .topology import invalid_topology, named_topics
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Iterator, Mapping
 
     from kbroker.common.releases.behaviour import Behaviour
+    from kbroker.config import DynamicConfigs
     from kbroker.wire.messages.streams_group_heartbeat import (
         StreamsGroupHeartbeatRequest,
         Subtopology,
@@ -23,6 +27,29 @@ if TYPE_CHECKING:
     )
 
 SUBTOPOLOGIES_MAX: Final = 1000
+
+
+def check_size(request: StreamsGroupHeartbeatRequest, configs: DynamicConfigs) -> None:
+    """Refuse a heartbeat that is too large. Call it first, since the others read all of it."""
+    if request.topology is not None:
+        check_storable("topology", _stored_sizes(request.topology), configs)
+    if tags := request.client_tags:
+        check_storable("client tags", (len(t.key) + len(t.value) + 3 for t in tags), configs)
+    for role in (request.active_tasks, request.standby_tasks, request.warmup_tasks):
+        if role and (len(role) > TASKS_MAX or sum(len(e.partitions) for e in role) > TASKS_MAX):
+            raise invalid_request(f"A member cannot own more than {TASKS_MAX} tasks.")
+
+
+def _stored_sizes(topology: Topology) -> Iterator[int]:
+    """Yield the least number of bytes that each part of a topology takes in its record."""
+    for part in topology.subtopologies:
+        yield len(part.subtopology_id) + 8
+        yield from text_sizes(chain(part.source_topics, part.repartition_sink_topics))
+        for topic in chain(part.repartition_source_topics, part.state_changelog_topics):
+            yield len(topic.name) + 9
+            yield from (len(each.key) + len(each.value) + 3 for each in topic.topic_configs)
+        for group in part.copartition_groups:
+            yield 2 * (len(group.source_topics) + len(group.repartition_source_topics)) + 4
 
 
 def check_topic_names(topology: Topology | None) -> None:
