@@ -112,6 +112,7 @@ async def test_the_most_tasks_are_assigned_to_one_member_and_then_shared(autojum
 
     settings = {
         "group.streams.initial.rebalance.delay.ms": "0",
+        "group.streams.assignment.interval.ms": "0",
         "message.max.bytes": str(2**20 // 9),
     }
     async with running(settings, tasks // count) as call:

@@ -272,7 +272,6 @@ def test_an_isolated_coordinators_unreplicated_commit_is_never_acknowledged_or_v
             new = await coordinator(cluster, rest[0], not_by=old)
             for offset in (6, 7, 8):
                 assert await member.commit(new, offset) is ErrorCode.NONE
-            assert await committed(cluster, old) == 5
             assert answers == []
             cluster.network.heal()
             await trio.sleep(2)

@@ -24,7 +24,7 @@ def machine():
 
 
 @pytest.fixture
-async def session(machine, autojump_clock):
+async def session(machine):
     session = Session(TIMEOUT_S * 1000, machine, lambda: machine.has_quorum)
     assert not session.is_certain()
     session.renew(trio.current_time())
@@ -32,7 +32,7 @@ async def session(machine, autojump_clock):
     return session
 
 
-async def test_a_session_counts_from_the_sending_of_a_heartbeat(session):
+async def test_a_session_counts_from_the_sending_of_a_heartbeat(autojump_clock, session):
     sent_s = trio.current_time()
     await trio.sleep(TIMEOUT_S - 1)
     session.renew(sent_s)
@@ -41,18 +41,20 @@ async def test_a_session_counts_from_the_sending_of_a_heartbeat(session):
     assert not session.is_certain()
 
 
-async def test_a_session_runs_out_while_the_machine_sleeps(session, machine):
+async def test_a_session_runs_out_while_the_machine_sleeps(autojump_clock, session, machine):
     machine.slept_s = TIMEOUT_S
     assert not session.is_certain()
 
 
-async def test_a_session_is_not_certain_without_the_quorum(session, machine):
+async def test_a_session_is_not_certain_without_the_quorum(autojump_clock, session, machine):
     machine.has_quorum = False
     assert not session.is_certain()
 
 
 @pytest.mark.parametrize("was_fenced", [True, False])
-async def test_a_session_with_a_gap_is_certain_again_after_a_whole_timeout(session, was_fenced):
+async def test_a_session_with_a_gap_is_certain_again_after_a_whole_timeout(
+    autojump_clock, session, was_fenced
+):
     if was_fenced:
         session.end()
     else:
