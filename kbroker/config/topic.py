@@ -73,6 +73,12 @@ class TopicConfig(Overrides, TopicKeys):
             return self.broker.value(f"log.{_DIFFERENCE}")
         return value
 
+    def is_set(self, key: Key[T]) -> bool:
+        """Return True if the topic or the broker sets the key, even to its default."""
+        return key.name in self.overrides or any(
+            self.broker.text(synonym.name) is not None for synonym in key.synonyms
+        )
+
     def has(self, name: str) -> bool:
         """Return True if topics have the key in the broker's release."""
         return name in topic_keys(self.broker.release)
@@ -138,7 +144,7 @@ def log_config(topic: TopicConfig) -> LogConfig:
     """Convert a topic's config to the storage layer's LogConfig."""
     internal = topic.internal_segment_bytes
     before_ms, after_ms = (_timestamp_limit(topic, name) for name in _TIMESTAMP_LIMITS)
-    syncs = topic.broker.kbroker_log_sync and topic.flush_messages == LONG_MAX
+    syncs = topic.broker.kbroker_log_sync and not topic.is_set(TopicKeys.flush_messages)
     return LogConfig(
         cleanup_policy=frozenset(topic.cleanup_policy),
         compression_type=topic.compression_type,

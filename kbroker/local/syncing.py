@@ -25,10 +25,10 @@ def sync_sentence(text_of: Callable[[str], str | None], *, is_temporary: bool) -
     if is_temporary:
         return "the data is temporary, so a power loss can lose it"
     interval, switch = text_of(_INTERVAL.name), text_of(SYNC.name)
-    count = _INTERVAL.default if interval is None else _INTERVAL.parse(interval)
+    count = None if interval is None else _INTERVAL.parse(interval)
     if count == 1:
         return f"syncing each write to disk before acknowledging it ({_INTERVAL.name}=1)"
-    if count != _INTERVAL.default:
+    if count is not None:
         return f"syncing only by {_INTERVAL.name}={count}: a power loss can lose recent writes"
     if switch is not None and not SYNC.parse(switch):
         return f"not syncing ({SYNC.name}=false): a power loss can lose recent writes"

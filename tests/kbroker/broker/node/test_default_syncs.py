@@ -70,7 +70,7 @@ def test_records_and_offsets_survive_a_power_loss_unless_syncing_is_off(settings
         (LEADER, {}, {}, False),
         (ALL, NO_SYNC, {}, False),
         (ALL, {}, {"flush.messages": "1000"}, False),
-        (ALL, {}, {"flush.messages": str(2**63 - 1)}, True),  # as tools write back a default
+        (ALL, {"log.flush.interval.messages": str(2**63 - 1)}, {}, False),  # as in Testcontainers
         (ALL, {}, {"flush.ms": "1000"}, True),
         (LEADER, {}, {"flush.messages": "1"}, True),
         (LEADER, NO_SYNC, {"flush.messages": "1"}, True),
