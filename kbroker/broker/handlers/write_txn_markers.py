@@ -72,13 +72,9 @@ def refuse(
 
 
 def _response(writes: Writes) -> WriteTxnMarkersResponse:
-    """Build the response, with one result per producer that has partitions, as in Kafka.
-
-    If a producer has several markers for a partition, the one with the latest epochs decides, since
-    the coordinator waits only for that one.
-    """
+    """Build the response, with one result per producer that has partitions, as in Kafka."""
     producers: dict[int, dict[str, dict[int, ErrorCode]]] = {}
-    for marker, written in sorted(writes, key=_epochs):
+    for marker, written in writes:
         for (topic, index), code in written.codes.items():
             topics = producers.setdefault(marker.producer_id, {})
             topics.setdefault(topic, {})[index] = code
@@ -100,8 +96,3 @@ def _response(writes: Writes) -> WriteTxnMarkersResponse:
             for producer_id, topics in producers.items()
         ]
     )
-
-
-def _epochs(write: tuple[WritableTxnMarker, Written]) -> tuple[int, int]:
-    marker, _ = write
-    return marker.coordinator_epoch, marker.producer_epoch

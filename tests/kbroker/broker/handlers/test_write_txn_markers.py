@@ -2,7 +2,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-import pytest
 import trio
 
 from kbroker.broker.handlers import write_txn_markers
@@ -64,43 +63,22 @@ async def test_write_txn_markers_responds_with_partial_results_before_the_reques
     }
 
 
-def marker(topic: str, producer_epoch: int, coordinator_epoch: int) -> WritableTxnMarker:
-    return WritableTxnMarker(
-        producer_id=7,
-        producer_epoch=producer_epoch,
-        coordinator_epoch=coordinator_epoch,
-        topics=[WritableTxnMarkerTopic(name=topic, partition_indexes=[0])],
-    )
-
-
-async def codes_for(path: DataPath, *markers: WritableTxnMarker) -> dict[str, int]:
-    request = WriteTxnMarkersRequest(markers=list(markers))
-    (result,) = (await write_txn_markers.handle(request, path.context(request.API_KEY, 1))).markers
-    return {topic.name: each.error_code for topic in result.topics for each in topic.partitions}
-
-
-@pytest.mark.parametrize("stale", [(3, 4), (2, 5)], ids=["coordinator epoch", "producer epoch"])
-@pytest.mark.parametrize("order", [1, -1], ids=["stale first", "stale last"])
-@pytest.mark.parametrize(
-    ("replicas", "code"), [((1,), ErrorCode.NONE), ((1, 2), ErrorCode.REQUEST_TIMED_OUT)]
-)
-async def test_a_stale_marker_in_the_same_request_does_not_decide_the_result(
-    tmp_path: Path, autojump_clock: object, stale, order, replicas, code
-) -> None:
-    """If Apache Kafka's coordinator is told that it is fenced, it leaves the transaction open."""
-    path = DataPath(tmp_path)
-    path.add("t", replicas=replicas)
-    markers = [marker("t", *stale), marker("t", 3, 5)][::order]
-    assert await codes_for(path, *markers) == {"t": code}
-
-
 async def test_a_producer_with_several_entries_gets_one_result_with_all_partitions(
     tmp_path: Path,
 ) -> None:
-    """Apache Kafka's coordinator reads one result for each producer."""
+    """Apache Kafka's coordinator sends such entries after retries, and reads only one result."""
     path = DataPath(tmp_path)
     path.add("t")
-    assert await codes_for(path, marker("missing", 3, 5), marker("t", 3, 5)) == {
+    request = WriteTxnMarkersRequest(
+        markers=[
+            WritableTxnMarker(
+                producer_id=7, topics=[WritableTxnMarkerTopic(name=name, partition_indexes=[0])]
+            )
+            for name in ("missing", "t")
+        ]
+    )
+    (result,) = (await write_txn_markers.handle(request, path.context(request.API_KEY, 1))).markers
+    assert {topic.name: topic.partitions[0].error_code for topic in result.topics} == {
         "missing": ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
         "t": ErrorCode.NONE,
     }
