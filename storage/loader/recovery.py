@@ -27,7 +27,7 @@ from kbroker.storage.errors import (
 )
 from kbroker.storage.log.epoch_rebuild import EpochReplay, add_missing_epochs, lacks_last_epoch
 from kbroker.storage.producer.state import ProducerState
-from kbroker.storage.producer.state_rebuild import replay_producers
+from kbroker.storage.producer.state_rebuild import replay_producers, written_by_ms
 from kbroker.storage.record.any_format import check_header, header_of, verify_crc
 from kbroker.storage.record.batch import MAGIC
 from kbroker.storage.segment.log_segments import Segments
@@ -210,6 +210,7 @@ class Recovery:
 
         A truncation also drops the segments `behind`, unless they are known to be synced.
         """
+        written_ms = written_by_ms(segment, self._now_ms)
         segment.reset_indexes()
         segment.indexes.txn.reset()
         end_offset = segment.base_offset
@@ -219,7 +220,7 @@ class Recovery:
             for position, batch in segment.batches(0):
                 header = header_of(batch)
                 self._check(segment, header, batch, end_offset, leader_epoch)
-                self._update_producers(segment, header, batch)
+                self._update_producers(segment, header, batch, written_ms)
                 epoch_replay.add(header)
                 if header.magic == MAGIC and header.base_offset > end_offset:
                     self.compacted_to = behind[0].base_offset if behind else header.base_offset
@@ -242,10 +243,10 @@ class Recovery:
         return end_offset
 
     def _update_producers(
-        self, segment: LogSegment, header: BatchHeader, batch: memoryview
+        self, segment: LogSegment, header: BatchHeader, batch: memoryview, written_ms: int
     ) -> None:
         assert self.producers is not None
-        completed = self.producers.update(header, batch)
+        completed = self.producers.update(header, batch, written_ms)
         if completed is not None:
             self.producers.complete_transaction(completed, segment.indexes.txn)
 

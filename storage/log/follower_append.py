@@ -94,7 +94,7 @@ def append_to_active(
     log.log_end_offset = assigned.end_offset
     log.last_append_bytes = len(assigned.records)
     for header, batch in assigned.batches:
-        completed = producers.update(header, batch)
+        completed = producers.update(header, batch, now_ms)
         if completed is not None:
             producers.complete_transaction(completed)
     return AppendInfo(assigned.first_offset, last_offset, NO_TIMESTAMP, log.log_start_offset)

@@ -294,7 +294,7 @@ class Log:
             self.last_append_bytes = size
             if producer_update is None:
                 producers.map_end_offset = last_offset + 1
-            elif (completed := producers.commit(producer_update, last_offset)) is not None:
+            elif (completed := producers.commit(producer_update, last_offset, now_ms)) is not None:
                 producers.complete_transaction(completed)
         except Exception as error:
             self._fail_append(error)

@@ -5,7 +5,8 @@ It contains the version (int16), the CRC-32C of what follows (uint32), the numbe
 
 Kafka writes one entry for each producer, with its last batch. The responses to several batches may
 be lost just before a stop, so kbroker writes an entry for each retained batch, oldest first. Kafka,
-and kbroker before 0.4.0, read such a file by keeping the last entry of each producer.
+and kbroker before 0.4.0, read such a file by keeping the last entry of each producer. One more
+entry may hold the time of the write: see `ProducerStateEntry.encode`.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@ no trace. Batches that are read back from the log go through `update`. Only batc
 at, but for the record of a transaction marker. A snapshot contains the state before its offset, so
 that after a restart only the end of the log needs to be read.
 
+Unlike in Kafka, a producer expires by the time of its last write to this replica, so that one which
+sends old timestamps can still retry.
+
 A snapshot is taken between two appends, so it must be quick. Each producer keeps its rows encoded,
 and a snapshot has to encode only the CHANGED_MAX producers that changed last.
 """
@@ -40,6 +43,9 @@ logger = logging.getLogger("kbroker.storage.producer_state")
 
 CHANGED_MAX = 1000  # encoding them takes two or three milliseconds
 _NEVER = INT64_MAX
+# A timestamp within this fraction of the expiration counts as the time of the write, so that an
+# ordinary producer has only Kafka's rows in a snapshot.
+_RECENT_DIVISOR = 1000
 
 
 class CompletedTransaction(NamedTuple):
@@ -81,8 +87,8 @@ class ProducerState:
         self._unreplicated: list[tuple[int, int]] = []
         # The ids that an expiry in progress has yet to check.
         self._unchecked: list[int] = []
-        # A lower bound on the last timestamp of the other producers without an open transaction.
-        self._oldest_timestamp = _NEVER
+        # A lower bound on `written_ms` of the other producers without an open transaction.
+        self._oldest_written_ms = _NEVER
         self._changed: list[ProducerStateEntry] = []  # since they were last encoded
         self._last_snapshot_offset = 0
         self._verifications = Verifications()
@@ -165,8 +171,10 @@ class ProducerState:
             is_transactional,
         )
 
-    def commit(self, prepared: ProducerAppendInfo, last_offset: int) -> CompletedTransaction | None:
-        """Apply an append that was written and ends at `last_offset` (inclusive).
+    def commit(
+        self, prepared: ProducerAppendInfo, last_offset: int, written_ms: int
+    ) -> CompletedTransaction | None:
+        """Apply an append that was written by `written_ms` and ends at `last_offset` (inclusive).
 
         Returns the transaction that it completes, if any, to pass to `complete_transaction`.
         """
@@ -184,8 +192,11 @@ class ProducerState:
             entry.producer_epoch = prepared.producer_epoch
             batches.clear()
         timestamp = entry.last_timestamp = prepared.timestamp
-        if timestamp < self._oldest_timestamp:
-            self._oldest_timestamp = timestamp
+        if written_ms - timestamp <= self.expiration_ms // _RECENT_DIVISOR:
+            written_ms = timestamp
+        entry.written_ms = written_ms
+        if written_ms < self._oldest_written_ms:
+            self._oldest_written_ms = written_ms
         if prepared.is_marker:
             entry.coordinator_epoch = prepared.coordinator_epoch
             first_offset = entry.current_transaction_first_offset
@@ -208,7 +219,7 @@ class ProducerState:
         return None
 
     def update(
-        self, header: BatchHeader, batch: memoryview | None = None
+        self, header: BatchHeader, batch: memoryview | None, written_ms: int
     ) -> CompletedTransaction | None:
         """Apply a recovered or replicated batch without validating it again.
 
@@ -219,7 +230,7 @@ class ProducerState:
             return None
         prepared = self.check_and_prepare(header, Origin.REPLICATION, batch=batch)
         assert isinstance(prepared, ProducerAppendInfo)
-        return self.commit(prepared, header.last_offset)
+        return self.commit(prepared, header.last_offset, written_ms)
 
     def adopt(self, other: ProducerState) -> None:
         """Take over the producers of `other`, the state of the same log at the same end offset.
@@ -230,7 +241,7 @@ class ProducerState:
         self._changed += other._changed
         self._unchecked += other._unchecked
         self._ongoing = dict(other._ongoing)
-        self._oldest_timestamp = min(self._oldest_timestamp, other._oldest_timestamp)
+        self._oldest_written_ms = min(self._oldest_written_ms, other._oldest_written_ms)
         self._last_snapshot_offset = 0  # an existing snapshot lacks them
 
     # Transactions.
@@ -341,8 +352,8 @@ class ProducerState:
         This checks all producers only if one may have expired.
         """
         self._verifications.forget_before(now_ms - self.expiration_ms)
-        if now_ms - self._oldest_timestamp >= self.expiration_ms:
-            self._unchecked, self._oldest_timestamp = list(self._producers), _NEVER
+        if now_ms - self._oldest_written_ms >= self.expiration_ms:
+            self._unchecked, self._oldest_written_ms = list(self._producers), _NEVER
         while self._unchecked:
             count = len(self._producers)
             for producer_id in self._unchecked[-ENTRIES_A_STEP:]:
@@ -351,8 +362,8 @@ class ProducerState:
                     continue
                 if self._expired(entry, now_ms):
                     del self._producers[producer_id]
-                elif entry.last_timestamp < self._oldest_timestamp:
-                    self._oldest_timestamp = entry.last_timestamp
+                elif entry.written_ms < self._oldest_written_ms:
+                    self._oldest_written_ms = entry.written_ms
             del self._unchecked[-ENTRIES_A_STEP:]
             yield count - len(self._producers)
 
@@ -364,7 +375,7 @@ class ProducerState:
     def _expired(self, entry: ProducerStateEntry, now_ms: int) -> bool:
         return (
             entry.current_transaction_first_offset is None
-            and now_ms - entry.last_timestamp >= self.expiration_ms
+            and now_ms - entry.written_ms >= self.expiration_ms
         )
 
     # Truncation and loading.
@@ -449,7 +460,7 @@ class ProducerState:
         self._unreplicated.clear()
         self.loaded_markers_end_offset = 0
         self._verifications.clear()
-        self._oldest_timestamp = _NEVER
+        self._oldest_written_ms = _NEVER
 
     def _load(self, entries: memoryview, now_ms: int) -> None:
         ongoing = []
@@ -460,7 +471,7 @@ class ProducerState:
             first_offset = entry.current_transaction_first_offset
             if first_offset is not None:
                 ongoing.append((first_offset, entry.producer_id))
-            self._oldest_timestamp = min(self._oldest_timestamp, entry.last_timestamp)
+            self._oldest_written_ms = min(self._oldest_written_ms, entry.written_ms)
         self._ongoing = dict(sorted(ongoing))
 
     # Snapshots.

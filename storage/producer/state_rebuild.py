@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from kbroker.storage.segment.log_segment import LogSegment
     from kbroker.storage.segment.log_segments import Segments
 
     from .state import ProducerState
@@ -30,13 +31,22 @@ def replay_producers(
             found = segment.locate(from_offset)
             if found is None:
                 continue
+            written_ms = written_by_ms(segment, now_ms)
             for position, header in segment.headers(found[0]):
                 if header.base_offset >= end_offset:
                     break
                 batch = None
                 if header.is_control:
                     batch = memoryview(segment.file.read_at(position, header.size_bytes))
-                completed = producers.update(header, batch)
+                completed = producers.update(header, batch, written_ms)
                 if completed is not None:
                     producers.complete_transaction(completed)
     producers.map_end_offset = end_offset
+
+
+def written_by_ms(segment: LogSegment, now_ms: int) -> int:
+    """Return a time by which all of a segment's batches were written.
+
+    The time of the replay would renew their producers at every crash.
+    """
+    return min(segment.modified_ms(), now_ms)

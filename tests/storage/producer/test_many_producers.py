@@ -45,7 +45,7 @@ def write(state, producer_id, timestamp=100, *, epoch=0, kind="idempotent"):
     offset, entry = state.map_end_offset, state.producers.get(producer_id)
     info = ProducerAppendInfo(entry, producer_id, epoch, timestamp, 0, offset, kind != "idempotent")
     info.is_marker, info.coordinator_epoch = kind == "marker", offset
-    if completed := state.commit(info, offset):
+    if completed := state.commit(info, offset, 0):
         state.complete_transaction(completed)
 
 

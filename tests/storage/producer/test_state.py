@@ -109,7 +109,7 @@ def append(
     )
     if isinstance(prepared, Duplicate):
         return prepared
-    completed = state.commit(prepared, state.map_end_offset + header.last_offset_delta)
+    completed = state.commit(prepared, state.map_end_offset + header.last_offset_delta, 0)
     if completed is not None:
         state.complete_transaction(completed)
     return completed
@@ -196,8 +196,8 @@ def test_a_coordinator_append_checks_the_producer_epoch_but_not_the_sequence(
 
 
 def test_replicated_batches_update_producer_state_without_validation(state: ProducerState) -> None:
-    state.update(BatchHeader(data_batch(9, epoch=4)))
-    state.update(BatchHeader(data_batch(2, epoch=1)))
+    state.update(BatchHeader(data_batch(9, epoch=4)), None, 0)
+    state.update(BatchHeader(data_batch(2, epoch=1)), None, 0)
     assert state.producers[7].producer_epoch == 1
 
 
@@ -209,7 +209,7 @@ def test_producer_state_changes_only_when_a_prepared_append_is_committed(
     assert not state.producers
     assert isinstance(state.check_and_prepare(header), ProducerAppendInfo)
     assert isinstance(first, ProducerAppendInfo)
-    state.commit(first, 0)
+    state.commit(first, 0, 0)
     assert isinstance(state.check_and_prepare(header), Duplicate)
 
 
@@ -276,6 +276,7 @@ def test_completing_transactions_stays_cheap_when_many_are_unreplicated(
         completed = state.update(
             BatchHeader(marker(producer_id=producer_id)),
             memoryview(marker(producer_id=producer_id)),
+            0,
         )
         assert completed is not None
         state.complete_transaction(completed._replace(first_offset=Counted(completed.first_offset)))
@@ -286,7 +287,9 @@ def test_completing_transactions_stays_cheap_when_many_are_unreplicated(
 def test_the_last_stable_offset_goes_to_the_next_open_transaction(state: ProducerState) -> None:
     append(state, data_batch(0, producer_id=1, transactional=True))
     append(state, data_batch(0, producer_id=2, transactional=True))
-    completed = state.update(BatchHeader(marker(producer_id=1)), memoryview(marker(producer_id=1)))
+    completed = state.update(
+        BatchHeader(marker(producer_id=1)), memoryview(marker(producer_id=1)), 0
+    )
     assert completed is not None
     assert state.last_stable_offset(completed) == 1
     state.complete_transaction(completed)
@@ -346,7 +349,7 @@ def test_a_broken_marker_is_an_invalid_record(
         [NewRecord(1, key, value)], producer_id=7, producer_epoch=0, is_control=True
     )
     with pytest.raises(InvalidRecord):
-        state.update(BatchHeader(broken), memoryview(broken))
+        state.update(BatchHeader(broken), memoryview(broken), 0)
 
 
 # Snapshots.
@@ -604,7 +607,7 @@ def test_random_producer_retries_never_write_duplicates_or_reorder_batches(
     for batch in log:
         header = BatchHeader(batch)
         header.base_offset = replayed.map_end_offset
-        replayed.update(header)
+        replayed.update(header, None, 0)
     assert described(replayed) == described(state)
     if log:
         state.take_snapshot()

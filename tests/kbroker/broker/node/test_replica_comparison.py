@@ -102,7 +102,7 @@ def test_equal_logs_with_differing_transactions_are_reported(what):
         (partition,) = cluster.node(2).partitions
         if what == "open transactions":
             batch = batch_of(producer_id=99, sequence=0, base_offset=1, is_transactional=True)
-            partition.log.producers.update(BatchHeader(batch))
+            partition.log.producers.update(BatchHeader(batch), None, 0)
         else:
             partition.high_watermark = 1
         assert f"node2 has the {what}" in Replicas(cluster).differing_transactions
