@@ -88,6 +88,11 @@ def append_to_active(
     # Forget an epoch in which this replica led without writing. Otherwise batches that continue the
     # epoch before it would move that epoch's start, and a later truncation would remove too much.
     log.epochs.truncate_from_end(log.log_end_offset, write=False)
+    first_epoch = assigned.batches[0][0].leader_epoch
+    if first_epoch >= 0 and 0 < log.log_start_offset == log.log_end_offset:
+        # The epoch's first batch may be below the log start, and compaction may have left a gap up
+        # to this one. A former leader must not keep its own records in that gap.
+        log.epochs.assign(first_epoch, log.log_start_offset, write=False)
     for header, _ in assigned.batches:
         if header.leader_epoch >= 0 and log.epochs.latest_epoch != header.leader_epoch:
             log.epochs.assign(header.leader_epoch, header.base_offset, write=False)

@@ -6,18 +6,30 @@ import trio
 from kbroker.compat.kit import request_for
 from kbroker.storage.record.any_format import batches, records
 from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from kbroker.wire.messages.produce import ProduceResponse
 from tests.sim.simulator.cluster import simulate
 
 from . import replicated
-from .replicated import CONTROLLER, TOPIC, apart, ask, in_sync, led, log_of, reassign
+from .replicated import (
+    CONTROLLER,
+    TOPIC,
+    apart,
+    ask,
+    fetch,
+    in_sync,
+    led,
+    log_of,
+    reassign,
+    records_in,
+)
 from .several import start
 
 
 def settings(node_id):
     return {
         **apart(node_id),
-        "log.cleanup.policy": "compact",
+        "log.cleanup.policy": "compact,delete",
         "log.roll.ms": "1000",
         "log.cleaner.backoff.ms": "500",
         "log.cleaner.min.cleanable.ratio": "0",
@@ -98,16 +110,25 @@ def test_a_tombstone_waits_for_a_replica_that_is_being_added_until_that_is_cance
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=120)
 
 
-def test_a_former_leader_truncates_behind_a_leader_that_has_copied_a_compacted_log():
+@pytest.mark.parametrize("log_start_offset", [0, 2])
+def test_a_former_leader_truncates_behind_a_leader_that_has_copied_a_compacted_log(
+    log_start_offset,
+):
+    """The later log start is behind the empty batch that marks the start of the new epoch."""
+
     async def story(cluster):
         await create_on(cluster, [1, 2])
         await write(cluster, 1, b"key", b"committed")
         cluster.network.cut([1], [2])
-        await write(cluster, 1, b"key", b"uncommitted", acks=1)
+        for _ in range(2):
+            await write(cluster, 1, b"key", b"uncommitted", acks=1)
         cluster.node(1).kill()
         await led(cluster, 2, by=2)
         cluster.network.heal()
         await compact_often(cluster, 2)  # which removes the first records of the new epoch
+        await ask(
+            cluster, 2, request_for.delete_records(TOPIC, log_start_offset), DeleteRecordsResponse
+        )
         assert not await reassign(cluster, 2, [3, 1, 2])
         await in_sync(cluster, 2, 2)
         cluster.node(2).stop()
@@ -115,6 +136,8 @@ def test_a_former_leader_truncates_behind_a_leader_that_has_copied_a_compacted_l
 
         await start(cluster, 1)
         await in_sync(cluster, 3, 2)
-        assert values(cluster, 1, 3) == [[b"committed"]] * 2
+        served = records_in((await fetch(cluster, 1, log_start_offset)).records)
+        assert b"uncommitted" not in served.values()
+        assert (b"committed" in served.values()) == (log_start_offset == 0)
 
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=120)
