@@ -199,10 +199,7 @@ class LogDir:
         key = (topic, partition)
         assert key not in self.logs.opened, f"{key} is open already"
         path = f"{self.path}/{file_names.partition_dir(topic, partition)}"
-        if self._may_have_merged:
-            from .case_collisions import check_not_merged
-
-            check_not_merged(self._disk, path)
+        self._check_not_merged(path)
         if key not in self.logs.found:
             self._check_case(topic, partition, self.futures)
             if self._disk.is_dir(path):
@@ -232,9 +229,47 @@ class LogDir:
             if self._disk.is_dir(path):
                 self.logs.found[key] = path  # so that no other directory creates it
             raise
-        self.logs.add(log)
-        self._check_recovery_point(key, log)
+        self.add_log(log)
         return log
+
+    def plan_recovery(
+        self, key: Partition, config: LogConfig, *, now_ms: int, topic_id: bytes, is_copy: bool
+    ) -> Callable[[], Log] | None:
+        """Return a call that opens a stored log which may need a recovery. Else use `open_log`.
+
+        The call blocks, and may run in a thread while the other logs are in use. Pass its result
+        to `add_log`. Both raise like `open_log`.
+        """
+        path = self.logs.found.get(key)
+        closed = None if path is None else self.closed_logs.by_path.get(path)
+        if path is None or (self.is_clean and closed is not None and not closed.changed):
+            return None
+        self._check_not_merged(path)
+        stored = self._topic_id_in(path)
+        if stored not in (None, topic_id):
+            return None
+        return partial(
+            self._open,
+            path,
+            key,
+            config,
+            now_ms=now_ms,
+            topic_id=topic_id,
+            is_identified=stored == topic_id,
+            is_copy=is_copy,
+        )
+
+    def add_log(self, log: Log) -> None:
+        """Take a log that was just opened into use. Raises DiskError on failure."""
+        self.logs.add(log)
+        self.checkpoints.queue[log] = None  # a checkpoint skips a log that is still being opened
+        self._check_recovery_point((log.topic, log.partition), log)
+
+    def _check_not_merged(self, path: str) -> None:
+        if self._may_have_merged:
+            from .case_collisions import check_not_merged
+
+            check_not_merged(self._disk, path)
 
     def _check_case(self, topic: str, partition: int, hosted: HostedLogs) -> None:
         """Raise CaseCollision if one of `hosted` needs the same directory as this partition."""
