@@ -29,7 +29,7 @@ from .contacts import Contacts
 from .context import QuorumContext
 from .decisions import DECISIONS, QuorumQuery, Reconfiguration
 from .driver import Driver
-from .loader import check_election_state, check_static_voters, load, replay_to_the_end
+from .loader import check_election_state, check_static_voters, load, replay_to
 from .own_registration import own_image
 from .raft.control import quorum_records
 from .raft.log import NoRoom, SnapshotId
@@ -153,7 +153,7 @@ class Controller:
 
     def read_stored_image(self) -> MetadataImage:
         """Replay all that this node has stored, for a check before it runs."""
-        return replay_to_the_end(self.image, self._log)
+        return replay_to(self.image, self._log, self._log.end_offset)
 
     @property
     def applied_offset(self) -> int:
@@ -185,6 +185,11 @@ class Controller:
             for each in node.voters
         )
         return 2 * connected > len(node.voters)
+
+    @property
+    def has_outdated_leader(self) -> bool:
+        """Whether the only voter is back in an epoch before that of this node's last record."""
+        return self._driver.node.has_outdated_leader
 
     @property
     def quorum_addresses(self) -> list[Endpoint]:

@@ -19,6 +19,7 @@ import trio
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .applier import Applier
+from .loader import replay_to
 from .raft.effects import (
     Append,
     ChangeMembership,
@@ -28,7 +29,7 @@ from .raft.effects import (
     Tick,
     Unwritten,
 )
-from .raft.log import NoRoom
+from .raft.log import LogPosition, LostMetadata, NoRoom
 from .raft.roles import NEVER, Leader, Resigned
 
 if TYPE_CHECKING:
@@ -89,11 +90,22 @@ class Driver:
         self._full_at: int | None = None  # the log end offset when a write found no disk space
         self._limiter = trio.CapacityLimiter(1)
         self._on_turn = on_turn
+        self._election_at_commit = node.election  # or at the start
         self._replication: Replication | None = None
         if transport is not None:
             from .replication import Replication
 
-            self._replication = Replication(log, transport, image.levels, wall_ms)
+            self._replication = Replication(
+                log, transport, image.levels, wall_ms, self._committed_image
+            )
+
+    def _committed_image(self) -> MetadataImage:
+        """Return the latest committed metadata that this node can tell."""
+        image = self.applier.image
+        if self.applier.has_loaded or image.offset + 1 < self._log.start.offset:
+            return image
+        # A start replays its log only when a leader has confirmed it.
+        return replay_to(image, self._log, self.node.committed_end)
 
     # For the controller
 
@@ -204,14 +216,31 @@ class Driver:
         self.started_ms = self.now_ms()
         await self._take(self.node.start(self.started_ms))
         task_status.started()
+        was_outdated = False
         while True:
+            if self.node.has_outdated_leader and not was_outdated:
+                logger.error(
+                    "the only controller has an epoch below this node's, which is %d. This node "
+                    "stops soon, unless the controller gets its latest data back",
+                    self.node.epoch,
+                )
+            was_outdated = self.node.has_outdated_leader
             self._turns.unpark_all()
             deadline_ms = min(self.node.deadline_ms, self._on_turn(self.now_ms()))
             event: object = Tick()
             with trio.move_on_at(deadline_ms / 1000 if deadline_ms < NEVER else float("inf")):
                 event = await self._receive_event.receive()
             if event is not None:
-                await self._take(self.node.step(event, self.now_ms()))  # type: ignore[arg-type]
+                try:
+                    await self._take(self.node.step(event, self.now_ms()))  # type: ignore[arg-type]
+                except LostMetadata:
+                    await self._forget_refused_epoch()
+                    raise
+
+    async def _forget_refused_epoch(self) -> None:
+        """Take an observer back to its former epoch, or it would ignore the rightful leader."""
+        if not self.node.config.can_become_voter:
+            await self._persist(self._election_at_commit)
 
     async def _take(self, effects: Effects) -> None:
         """Carry out a step's effects, the durable ones in a thread."""
@@ -278,7 +307,7 @@ class Driver:
             self._flush_wanted.set()
         if effects.commit is not None:
             # The log may lack committed records if the disk was full.
-            self.applier.commit(min(effects.commit, self._log.end_offset))
+            self._commit(min(effects.commit, self._log.end_offset))
         if not self.node.is_leader:
             # This comes last, because a removed leader resigns as soon as its removal is committed.
             self.applier.lose_waiters()
@@ -287,6 +316,15 @@ class Driver:
         base_offset, error = unwritten
         self._carry_out(self.node.step(Unwritten(base_offset), self.now_ms()), ())
         return error
+
+    def _commit(self, end_offset: int) -> None:
+        node = self.node
+        if not node.is_leader and end_offset >= node.committed_end:
+            self._log.note_committed(LogPosition(node.log.epoch_at(end_offset), end_offset))
+            if not node.is_voter:  # every commit would wait for a voter's second sync
+                self._log.include_committed_in_flush()
+        self._election_at_commit = node.election
+        self.applier.commit(end_offset)
 
     def _write_log(self, effects: Effects, records: Sequence[Message]) -> tuple[int, NoRoom] | None:
         """Apply the log changes. On a full disk, return the first unwritten offset and error."""

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from .features import FeatureLevels
-    from .raft.log import LogBatch, ReplicatedLog, SnapshotId
+    from .raft.log import LogBatch, LogPosition, ReplicatedLog, SnapshotId
     from .raft.roles import ElectionState
     from .raft.voters import QuorumRecords, VoterSet
 
@@ -69,6 +69,7 @@ def load(log: ReplicatedLog, static_voters: VoterSet, levels: FeatureLevels) -> 
         epochs=log.epochs(),
         snapshot=snapshot,
     )
+    epochs.committed_at_start = _committed_end(epochs, log.read_committed())
     loaded = Loaded(MetadataImage(levels), ImageDelta(), epochs, MembershipHistory(static_voters))
     if snapshot is not None:
         loaded.lacks_bootstrap = snapshot == BOOTSTRAP_SNAPSHOT and _lacks_bootstrap(log)
@@ -82,10 +83,10 @@ def load(log: ReplicatedLog, static_voters: VoterSet, levels: FeatureLevels) -> 
     return loaded
 
 
-def replay_to_the_end(image: MetadataImage, log: ReplicatedLog) -> MetadataImage:
-    """Return a copy of `image` with all later records of the log, committed or not."""
+def replay_to(image: MetadataImage, log: ReplicatedLog, end_offset: int) -> MetadataImage:
+    """Return a copy of `image` with the log's later records, up to `end_offset`."""
     image = image.copy()
-    for batch in log.read(image.offset + 1, log.end_offset):
+    for batch in log.read(image.offset + 1, end_offset):
         if not batch.is_control:
             image.apply(map(decode_record, batch.values), batch.base_offset, batch.epoch)
     return image
@@ -139,6 +140,17 @@ def load_snapshot(
             image.apply(records, 0, snapshot.epoch, delta)
     image.offset, image.epoch = snapshot.end_offset - 1, snapshot.epoch
     return LoadedSnapshot(image, delta, quorum)
+
+
+def _committed_end(log: EpochLog, stored: LogPosition | None) -> int:
+    """Return the end offset of the log's records that are known to be committed."""
+    end_offset = 0 if log.snapshot is None else log.snapshot.end_offset
+    if stored is not None:
+        # After a power loss the log may be shorter, or have truncated records of other epochs back.
+        epoch, epoch_end = log.end_of_epoch(stored.epoch)
+        if epoch == stored.epoch:
+            end_offset = max(end_offset, min(stored.offset, epoch_end))
+    return end_offset
 
 
 def _lacks_bootstrap(log: ReplicatedLog) -> bool:

@@ -14,7 +14,7 @@ import trio
 from .loader import load_snapshot
 from .raft.control import quorum_said
 from .raft.effects import Answered, SnapshotStored, Unanswered
-from .raft.log import NoRoom
+from .raft.log import LostMetadata, NoRoom
 from .raft.messages import FetchedBatch, FetchReply, FetchSnapshotReply, Refusal
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from .features import FeatureLevels
     from .image.metadata_image import MetadataImage
     from .raft.effects import Asked, Effects, SnapshotChunk
-    from .raft.log import ArrivingSnapshot, ReplicatedLog
+    from .raft.log import ArrivingSnapshot, LogBatch, ReplicatedLog
     from .raft.messages import Reply
     from .transport import Transport
 
@@ -46,7 +46,9 @@ class Replication:
         transport: Transport,
         levels: FeatureLevels,
         wall_ms: Callable[[], int],
+        committed_image: Callable[[], MetadataImage],
     ) -> None:
+        self._committed_image = committed_image
         self._log = log
         self._transport = transport
         self._levels = levels
@@ -97,11 +99,25 @@ class Replication:
             )
             for each in found
         )
-        message = event.message._replace(records=records[:size], batches=batches)
+        conflicts = bool(found) and self._conflicts(found[0], records)
+        message = event.message._replace(
+            records=records[:size], batches=batches, conflicts=conflicts
+        )
         return event._replace(message=message)
 
+    def _conflicts(self, first: LogBatch, records: bytes) -> bool:
+        """Return True if the log has another batch with the offset and the epoch of `first`."""
+        if first.base_offset >= self._log.end_offset:
+            return False
+        own = self._log.read_raw(first.base_offset, 1)
+        outlines, _ = self._log.outline(own)
+        return bool(outlines) and outlines[0].epoch == first.epoch and not records.startswith(own)
+
     async def store(self, chunk: SnapshotChunk) -> SnapshotStored | None:
-        """Write a snapshot chunk. Return the outcome after the last chunk or a failure."""
+        """Write a snapshot chunk. Return the outcome after the last chunk or a failure.
+
+        Raises LostMetadata if the snapshot cannot have come from this node's committed metadata.
+        """
         try:
             if chunk.position == 0 or self._arriving is None:
                 self._abandon()
@@ -119,6 +135,9 @@ class Replication:
             logger.error("the leader's metadata snapshot cannot be stored now: %s", error)
             self._abandon()
             return SnapshotStored(chunk.snapshot, None)
+        if older := _older_part(loaded.image, self._committed_image()):
+            self._abandon()
+            raise LostMetadata(f"its snapshot has an older state of {older}")
         self._arrived = _Arrived(self._arriving, loaded.image)
         self._arriving = None
         return SnapshotStored(chunk.snapshot, loaded.quorum)
@@ -140,3 +159,20 @@ class Replication:
         if self._arrived is not None:
             self._arrived.snapshot.abandon()
             self._arrived = None
+
+
+def _older_part(later: MetadataImage, earlier: MetadataImage) -> str | None:
+    """Name something whose counter has fallen between the images, which no record can cause."""
+    if later.next_producer_id < earlier.next_producer_id:
+        return "the producer ids"
+    for broker_id, broker in earlier.brokers.items():
+        if later.brokers.get(broker_id, broker).epoch < broker.epoch:
+            return f"broker {broker_id}"
+    for topic_id, topic in earlier.topics_by_id.items():
+        partitions = later.topics_by_id.get(topic_id, topic).partitions
+        for index, partition in topic.partitions.items():
+            if index not in partitions or (
+                partitions[index].partition_epoch < partition.partition_epoch
+            ):
+                return f"{topic.name}-{index}"
+    return None

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from .effects import SnapshotChunk
+from .leader_check import READER
 from .messages import Fetch, FetchSnapshot, UpdateVoter
 from .role_state import PartialSnapshot
 from .roles import Follower
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Container, Iterator
 
     from .effects import Outbox
+    from .leader_check import LeaderCheck
     from .log import LogPosition, SnapshotId
     from .log_state import LogState
     from .messages import FetchReply, FetchSnapshotReply, Request
@@ -38,6 +40,7 @@ class FollowerRules:
         timeouts: Timeouts,
         config: RaftConfig,
         outbox: Outbox,
+        leader_check: LeaderCheck,
     ) -> None:
         self._role_state = role_state
         self._voter_view = voter_view
@@ -45,6 +48,7 @@ class FollowerRules:
         self._timeouts = timeouts
         self._config = config
         self._outbox = outbox
+        self._leader_check = leader_check
         self._log = log_state.log
 
     def wanted(self, role: Follower, under_way: Container[type[Request]]) -> Iterator[Request]:
@@ -52,7 +56,7 @@ class FollowerRules:
         snapshot = self._role_state.follower.snapshot
         if snapshot is None:
             if Fetch not in under_way and self._is_durable:
-                yield self.fetch(self._log.end)
+                yield self._leader_check.due_comparison() or self.fetch(self._log.end)
         elif FetchSnapshot not in under_way and not snapshot.is_whole:
             yield FetchSnapshot(
                 epoch=role.epoch,
@@ -101,16 +105,25 @@ class FollowerRules:
         self._role_state.follower.is_described = True
 
     def on_records(self, asked: Fetch, reply: FetchReply, now_ms: int) -> None:
-        if asked.log_end != self._log.end:
+        """Act on the leader's response. Raises LostMetadata, as LeaderCheck says."""
+        if asked.replica == READER:
+            self._leader_check.check_comparison(reply)
+        elif asked.log_end != self._log.end:
             return
+        elif self._leader_check.admits(reply):
+            self._follow(reply)
+        self._hear(now_ms)
+
+    def _follow(self, reply: FetchReply) -> None:
         if reply.snapshot is not None:
+            self._leader_check.check_snapshot(reply.snapshot)
             self._role_state.follower.snapshot = PartialSnapshot(reply.snapshot)
         elif reply.diverging is not None:
+            self._leader_check.check_truncation(reply.diverging)
             # The remaining log may still diverge, so the high watermark does not apply to it yet.
             self._log_state.truncate(self._log.truncation_point(reply.diverging))
         else:
             self._take_up(reply)
-        self._hear(now_ms)
 
     def _take_up(self, reply: FetchReply) -> None:
         """Accept fetched batches and the high watermark. Our log is a prefix of the leader's."""

@@ -42,10 +42,12 @@ class EpochLog:
     """The offsets and leader epochs of the local log, mirroring the driver's appends.
 
     `flushed_offset` is the end of the durable records, the only ones that this node may
-    acknowledge.
+    acknowledge. `committed_at_start` is the end of those that were known to be committed when this
+    node started.
     """
 
     __slots__ = (
+        "committed_at_start",
         "end_offset",
         "epochs",
         "flushed_offset",
@@ -75,6 +77,7 @@ class EpochLog:
         self.flushed_offset = end_offset if flushed_offset is None else flushed_offset
         self.epochs = list(epochs)
         self.snapshot = snapshot
+        self.committed_at_start = 0
 
     @property
     def last_epoch(self) -> int:
@@ -203,6 +206,10 @@ class LogBatch(NamedTuple):
 
 class NoRoom(Exception):
     """The disk is full. Nothing was written, and it may be tried again."""
+
+
+class LostMetadata(Exception):
+    """The leader lacks records that it must have. The message says how that shows."""
 
 
 class NewBatch(NamedTuple):
@@ -342,6 +349,18 @@ class ReplicatedLog(Protocol):
     def truncate_to(self, offset: int, now_ms: int) -> None: ...
 
     def begin_flush(self) -> Flush: ...
+
+    def read_committed(self) -> LogPosition | None:
+        """Return a position that `note_committed` has stored, if any. The log may end before it."""
+        ...
+
+    def note_committed(self, position: LogPosition) -> None:
+        """Store the end of the committed records without a sync, unless the disk is full."""
+        ...
+
+    def include_committed_in_flush(self) -> None:
+        """Let the next flush sync what `note_committed` has stored."""
+        ...
 
     def read_election_state(self) -> ElectionState | None: ...
 

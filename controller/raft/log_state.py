@@ -31,6 +31,11 @@ class LogState:
         self._timeouts = timeouts
         self._outbox = outbox
 
+    @property
+    def committed_end(self) -> int:
+        """The end offset of the records that are known to be committed, also before a restart."""
+        return max(self.high_watermark or 0, self.log.committed_at_start)
+
     def append(self, batch: NewBatch) -> None:
         """Append a batch of this node's own, as leader."""
         self.log.append(batch.epoch, batch.base_offset, batch.end_offset)
@@ -65,11 +70,7 @@ class LogState:
 
     def truncate(self, offset: int) -> None:
         """Truncate the log to `offset`, removing records that the leader does not have."""
-        assert self.high_watermark is None or offset >= self.high_watermark, (
-            f"leader asks to truncate to {offset}, below the high watermark {self.high_watermark}: "
-            "its log lacks committed metadata. Before you restart this node, check that no "
-            "controller has started on an empty volume or from a backup"
-        )
+        assert offset >= self.committed_end, f"{offset} is below {self.committed_end}"
         self.log.truncate_to(offset)
         self._history.truncate_to(offset)
         self._outbox.effects.truncate_to = offset

@@ -141,7 +141,8 @@ class FetchReply(NamedTuple):
 
     `read_from` asks the sending driver to put log bytes from that offset into `records`, about
     `max_bytes` of them. `batches` says what those bytes hold; the receiving driver fills it in when
-    it has checked them.
+    it has checked them, and sets `conflicts` if the local log has another batch with the offset and
+    the epoch of the first. `connection` is the receiving transport's handle for the connection.
     """
 
     known: Known
@@ -153,6 +154,8 @@ class FetchReply(NamedTuple):
     max_bytes: int = 0
     records: bytes = b""
     batches: tuple[FetchedBatch, ...] = ()
+    conflicts: bool = False
+    connection: object = None
 
 
 class FetchSnapshot(NamedTuple):

@@ -123,6 +123,11 @@ class RaftNode:
         return self._role_state.role.epoch
 
     @property
+    def election(self) -> ElectionState:
+        """The state that belongs in the quorum-state file."""
+        return self._role_state.stored
+
+    @property
     def is_leader(self) -> bool:
         return isinstance(self._role_state.role, Leader)
 
@@ -143,6 +148,16 @@ class RaftNode:
     @property
     def high_watermark(self) -> int | None:
         return self._log_state.high_watermark
+
+    @property
+    def committed_end(self) -> int:
+        """The end offset of the records that are known to be committed, also before a restart."""
+        return self._log_state.committed_end
+
+    @property
+    def has_outdated_leader(self) -> bool:
+        """True while the only voter leads in an epoch before that of this node's last record."""
+        return self._peers is not None and self._peers.leader_check.older_since_ms is not None
 
     @property
     def voters(self) -> VoterSet:
@@ -198,7 +213,10 @@ class RaftNode:
         return self._finish_step(now_ms)
 
     def step(self, event: Event, now_ms: int) -> Effects:
-        """Process one event and return the effects for the driver to carry out."""
+        """Process one event and return the effects for the driver to carry out.
+
+        Raises LostMetadata if the leader lacks committed records. The node must then stop.
+        """
         match event:
             case Tick():
                 self._on_tick(now_ms)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from .effects import Answer
 from .follower_rules import FollowerRules
 from .inflight_requests import TOKEN_MAX, Requests
+from .leader_check import LeaderCheck
 from .leader_handlers import LeaderHandlers
 from .messages import BeginQuorumEpoch, EndQuorumEpoch, Fetch, FetchSnapshot, UpdateVoter, Vote
 from .outbound_requests import OutboundRequests
@@ -47,10 +48,20 @@ class Peers:
     ) -> None:
         log = log_state.log
         requests = role_state.requests = Requests(rng.randrange(TOKEN_MAX))
-        follower_rules = FollowerRules(role_state, voter_view, log_state, timeouts, config, outbox)
+        self.leader_check = check = LeaderCheck(role_state, voter_view, log_state, config)
+        follower_rules = FollowerRules(
+            role_state, voter_view, log_state, timeouts, config, outbox, check
+        )
         self.follower_rules = follower_rules
         self.responses = ResponseHandlers(
-            role_state, voter_view, requests, timeouts, config, candidate_rules, follower_rules
+            role_state,
+            voter_view,
+            requests,
+            timeouts,
+            config,
+            candidate_rules,
+            follower_rules,
+            check,
         )
         self._outbound = OutboundRequests(
             role_state, voter_view, log, requests, config, rng, outbox, follower_rules

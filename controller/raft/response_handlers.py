@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from .candidate_rules import CandidateRules
     from .follower_rules import FollowerRules
     from .inflight_requests import Requests
+    from .leader_check import LeaderCheck
     from .messages import Reply, Request
     from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
@@ -45,6 +46,7 @@ class ResponseHandlers:
         config: RaftConfig,
         candidate_rules: CandidateRules,
         follower_rules: FollowerRules,
+        leader_check: LeaderCheck,
     ) -> None:
         self._role_state = role_state
         self._voter_view = voter_view
@@ -53,6 +55,7 @@ class ResponseHandlers:
         self._config = config
         self._candidate_rules = candidate_rules
         self._follower_rules = follower_rules
+        self._leader_check = leader_check
 
     def on_reply(self, token: int, reply: Reply, now_ms: int) -> None:
         request = self._requests.end(token)
@@ -60,6 +63,7 @@ class ResponseHandlers:
             return
         node_id, asked = request
         role = self._role_state.role
+        self._leader_check.check_epoch(reply.known, now_ms)
         learn(self._role_state, self._voter_view, self._timeouts, reply.known, now_ms)
         if self._role_state.role is not role:
             return

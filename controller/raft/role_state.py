@@ -44,6 +44,8 @@ class FollowerState:
         self.is_described = False  # the leader has acknowledged this voter's UpdateVoter
         self.has_lost_request = False  # since the leader's last response
         self.is_left = False  # the leader has said that it leads no more
+        self.is_compared = False  # the log's last batch with the leader's, on `connection`
+        self.connection: object = None
 
 
 class RoleState:

@@ -1,12 +1,13 @@
 """The metadata log of one node: the quorum's interface to a storage log and the files beside it.
 
-`__cluster_metadata-0/` holds the segments, `quorum-state` and the snapshots. Calls block; Trio is
-not used here. Source: KafkaMetadataLog.
+`__cluster_metadata-0/` holds the segments, `quorum-state`, `kbroker.committed` and the snapshots.
+Calls block; Trio is not used here. Source: KafkaMetadataLog.
 """
 
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -15,7 +16,7 @@ from kbroker.controller.raft.log import EpochStart, LogPosition, SnapshotId
 from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import CLEAN_SHUTDOWN, PARTITION_METADATA
-from kbroker.storage.errors import CorruptBatch, CorruptFile, DiskError, InvalidRecord
+from kbroker.storage.errors import CorruptBatch, CorruptFile, DiskError, DiskFull, InvalidRecord
 from kbroker.storage.log.flush import abandon_flush, begin_flush, finish_flush
 from kbroker.storage.log.follower_append import append_assigned
 from kbroker.storage.log.retention import delete_old_segments
@@ -29,6 +30,7 @@ from kbroker.storage.record.batch import batches
 from kbroker.wire.uuids import METADATA_TOPIC_ID, uuid_text
 
 from .batches import decode, decoded, encode, outline
+from .committed import COMMITTED_FILE, read_committed, write_committed
 from .full_disk import no_room_if_full, run_or_no_room
 from .quorum_state import read_quorum_state, read_static_voters, write_quorum_state
 from .snapshots import (
@@ -155,6 +157,8 @@ class MetadataLog:
         self._config = config
         self._path = log.directory.path
         self._snapshots: list[SnapshotId] = []
+        self._committed_path = f"{self._path}/{COMMITTED_FILE}"
+        self._is_committed_name_synced = False
 
     def recover(self, now_ms: int) -> None:
         """Remove files left by a crash, and find the snapshots.
@@ -275,6 +279,19 @@ class MetadataLog:
 
     def begin_flush(self) -> MetadataFlush:
         return MetadataFlush(self._log, self._log_dir.reserve)
+
+    def read_committed(self) -> LogPosition | None:
+        return read_committed(self._disk, self._committed_path)
+
+    def note_committed(self, position: LogPosition) -> None:
+        with suppress(DiskFull):  # the next commit tries again
+            write_committed(self._disk, self._committed_path, position)
+
+    def include_committed_in_flush(self) -> None:
+        self._log.durability.note_file(self._committed_path)
+        if not self._is_committed_name_synced:
+            self._is_committed_name_synced = self._disk.exists(self._committed_path)
+            self._log.durability.note_names(self._path)
 
     # The quorum state
 

@@ -29,6 +29,7 @@ from kbroker.config.checks.roles import BROKER, meets_others
 from kbroker.config.parsers.listeners import secure_listeners
 from kbroker.config.unknown_keys import check_names, notice
 from kbroker.controller.features import UnsupportedLevel
+from kbroker.controller.raft.log import LostMetadata
 from kbroker.controller.topic_names import InvalidStoredName
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import (
@@ -117,6 +118,8 @@ class Broker:
                     raise each from None
                 if isinstance(each, StorageError):
                     raise StartupError(self._damage_text(each) or _start_sentence(each)) from each
+                if isinstance(each, LostMetadata):
+                    raise StartupError(self._lost_metadata_text(each)) from each
                 if isinstance(each, UnsupportedLevel | InvalidStoredName):
                     raise StartupError(f"{each}.") from each
                 if isinstance(each, RequestError) and each.code is ErrorCode.KAFKA_STORAGE_ERROR:
@@ -143,6 +146,8 @@ class Broker:
                 if isinstance(each, StorageError):
                     # The metadata log or the last log directory has failed.
                     raise BrokerStopped(self._damage_text(each) or f"{each}.") from each
+                if isinstance(each, LostMetadata):
+                    raise BrokerStopped(self._lost_metadata_text(each)) from each
                 if isinstance(each, DirectoryNotTold | InvalidStoredName):
                     raise BrokerStopped(f"{each}.") from each
             raise
@@ -152,6 +157,13 @@ class Broker:
 
         text = damaged_metadata_text(error, self._config, self._metadata_dir)
         return text and f"{text}."
+
+    def _lost_metadata_text(self, error: LostMetadata) -> str:
+        from .directories.refusals import lost_metadata_text
+
+        assert self._parts is not None
+        end_offset = self._parts.controller.raft_node.log.end_offset
+        return f"{lost_metadata_text(error, end_offset, self._metadata_dir)}."
 
     async def wait_loaded(self) -> None:
         """Wait until all groups and transactions are loaded."""
@@ -209,9 +221,9 @@ class Broker:
                     self._on_assembled(self._parts)
                 async with self._serve(node, self._parts):
                     yield
-            except BaseException:
+            except BaseException as failure:
                 try:
-                    await self._close(node)
+                    await self._close(node, failure)
                 except StorageError as error:
                     log.error("%s", error)  # the original error takes precedence
                 raise
@@ -379,13 +391,13 @@ class Broker:
             parts.transactions.shutdown()
             parts.server.stop()
 
-    async def _close(self, node: Node) -> None:
+    async def _close(self, node: Node, failure: BaseException | None = None) -> None:
         if self._is_abandoned:
             return
         if node.is_temporary:
             node.store.discard()
         else:
-            epoch = -1 if self._parts is None else self._parts.registration.broker_epoch
+            epoch = -1 if self._parts is None else _registered_epoch(self._parts, failure)
             if epoch < 0:
                 epoch = node.closed_epoch  # it never registered: the last clean stop still counts
             with trio.CancelScope(shield=True):
@@ -401,6 +413,14 @@ class Broker:
                 await create_topic(parts.member.channel, creatable(spec))
             except RequestError as error:
                 raise StartupError(f"cannot create topic {spec.name}: {error}") from error
+
+
+def _registered_epoch(parts: Parts, failure: BaseException | None) -> int:
+    """Return the broker epoch, or -1 if it has none or got it from a controller that it refuses."""
+    is_refusal = isinstance(failure, BaseExceptionGroup) and failure.subgroup(LostMetadata)
+    if is_refusal and not parts.registration.is_in(parts.controller.image):
+        return -1
+    return parts.registration.broker_epoch
 
 
 def _has_others(image: MetadataImage, node_id: int) -> bool:

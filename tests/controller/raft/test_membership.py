@@ -121,7 +121,8 @@ def test_a_follower_adopts_voters_from_the_log_and_reverts_them_on_truncation() 
     follows.step(Flushed(3))
     assert (follows.node.voters, follows.node.is_voter) == (named(2, 3), False)
     follows.ask(BeginQuorumEpoch(6, 3, ONE, endpoints_of(3)))
-    follows.hear(Fetch, 3, FetchReply(follows.known(3), diverging=LogPosition(5, 1)))
+    for _ in ("the comparison of an observer's last batch", "the fetch"):
+        follows.hear(Fetch, 3, FetchReply(follows.known(3), diverging=LogPosition(5, 1)))
     assert (follows.node.voters, follows.node.kraft_version) == (voters_of(3), 0)
 
 

@@ -112,9 +112,9 @@ def test_request_tokens_differ_between_restarts() -> None:
 
 
 def test_a_follower_sends_a_new_fetch_after_every_response() -> None:
-    follows = follower((5, 1))
+    follows = follower((4, 1))
     empty = FetchReply(follows.known(2))
-    for reply in (empty, empty._replace(diverging=LogPosition(5, 0)), empty):
+    for reply in (empty, empty._replace(diverging=LogPosition(4, 0)), empty):
         before = follows.asked[Fetch, 2]
         follows.hear(Fetch, 2, reply)
         assert follows.asked[Fetch, 2].token != before.token

@@ -193,6 +193,8 @@ class QuorumChannel:
         must go on getting heartbeats.
         """
         controller = self._controller
+        if controller.has_outdated_leader:
+            return None  # it would decide without metadata that this node has
         if controller.leader_endpoint is not None:
             self._last_leader = (controller.epoch, controller.leader_endpoint)
         epoch, leader = self._last_leader

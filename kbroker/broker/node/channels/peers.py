@@ -28,7 +28,7 @@ from kbroker.common.containment import contain
 from kbroker.common.jobs import run_contained
 from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.raft.effects import Answered, Asked, Unanswered
-from kbroker.controller.raft.messages import Known, Refusal, Vote, VoteReply
+from kbroker.controller.raft.messages import FetchReply, Known, Refusal, Vote, VoteReply
 from kbroker.controller.raft.roles import PRE_VOTE_SINCE
 from kbroker.controller.rpcs.table import BY_QUESTION, BY_REQUEST, question_of
 from kbroker.wire.api_keys import API_TABLE, ApiKey
@@ -322,4 +322,5 @@ class Peers:
         except ClientError:
             await connection.close()  # still open if the peer lacks the API
             raise
-        return rpc.reply_of(answer, self._listener)
+        reply: Reply = rpc.reply_of(answer, self._listener)
+        return reply._replace(connection=connection) if isinstance(reply, FetchReply) else reply

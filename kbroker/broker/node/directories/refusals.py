@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from kbroker.config import BrokerConfig
+    from kbroker.controller.raft.log import LostMetadata
     from kbroker.storage.checkpoint.checkpoint_files import Partition
     from kbroker.storage.disk.interface import Disk
     from kbroker.storage.log_dir.log_dir import LogDir
@@ -92,6 +93,18 @@ def damaged_metadata_text(error: BaseException, config: BrokerConfig, log_dir: s
                 return f"{error}. {_REBUILD}"
             return f"{error}. {_cure(config, path)}"
     return None
+
+
+def lost_metadata_text(error: LostMetadata, end_offset: int, log_dir: str) -> str:
+    """Say why this node does not follow the active controller, and how to lose nothing."""
+    return (
+        f"the active controller has lost metadata that this node has: {error}. It may have started "
+        "from a backup or without its volume. This node has kept its logs as they were. Give the "
+        "controller its latest data back. If they are gone, stop all nodes, restore the "
+        f"controller's backup again, and replace its {METADATA_LOG} with a copy of "
+        f"{log_dir}/{METADATA_LOG}, which ends at offset {end_offset}. If several nodes say this, "
+        "copy from the one with the highest offset"
+    )
 
 
 def _cure(config: BrokerConfig, path: str) -> str:

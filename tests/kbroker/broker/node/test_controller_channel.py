@@ -47,7 +47,7 @@ SERVED: dict[int, tuple[int, int]] = {
 class Follower:
     """A node of the quorum that knows its leader."""
 
-    is_active = False
+    is_active = has_outdated_leader = False
     applied_offset = 0
 
     def __init__(self) -> None:
