@@ -102,7 +102,7 @@ class LeaderCheck:
                 raise LostMetadata(f"it is the only voter, and is back in epoch {known.epoch}")
 
     def _check_own_epoch(self) -> None:
-        """A leader has every record of its epoch, committed or not."""
+        """Refuse a divergence in the leader's own epoch, of which it has every record."""
         if self._log.last_epoch == self._role_state.epoch:
             raise LostMetadata(f"its log lacks records of its own epoch, {self._log.last_epoch}")
 

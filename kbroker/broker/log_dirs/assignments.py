@@ -23,7 +23,7 @@ from kbroker.wire.messages.assign_replicas_to_dirs import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Container, Iterable, Mapping
 
     from kbroker.controller.channel import ControllerChannel
 
@@ -78,14 +78,28 @@ class Assignments:
             self._changed = trio.Event()
             await keep_running("reporting the directories of replicas", self._tell_all)
 
+    async def tell_once(self, *, without: Container[Replica]) -> None:
+        """Send what is queued, before `run` begins. Raises RequestError if a request fails.
+
+        A replica for which the controller fails stays queued.
+        """
+        await self._tell({key: each for key, each in self._wanted.items() if key not in without})
+
     async def _tell_all(self) -> None:
         while self._wanted:
-            some = dict(islice(self._wanted.items(), ASSIGNMENTS_A_REQUEST_MAX))
-            self._sent = set(some)
-            if not await self._tell(some):
-                await trio.sleep(RETRY_S)
+            try:
+                if await self._tell(dict(islice(self._wanted.items(), ASSIGNMENTS_A_REQUEST_MAX))):
+                    continue
+            except RequestError as error:
+                if self._log_once.is_news(str(error)):
+                    log.warning(
+                        "cannot report the directories of replicas to the controller yet: %s", error
+                    )
+            await trio.sleep(RETRY_S)
 
     async def _tell(self, assignments: Mapping[Replica, bytes]) -> bool:
+        """Return False if the controller fails for some. Raises RequestError if it does for all."""
+        self._sent = set(assignments)
         try:
             failed = await send_assignments(
                 self._controller, self._node_id, self._broker_epoch(), assignments
@@ -95,11 +109,7 @@ class Assignments:
                 # This metadata.version has no directories. Do not wait for an upgrade.
                 self._settle(assignments.keys())
                 return True
-            if self._log_once.is_news(str(error)):
-                log.warning(
-                    "cannot report the directories of replicas to the controller yet: %s", error
-                )
-            return False
+            raise
         # A partition unknown to the controller is deleted, or will be assigned again.
         self._settle(each for each in assignments if each not in failed)
         return not failed

@@ -23,6 +23,7 @@ from kbroker.storage.errors import CaseCollision, DiskError, DiskFull, OutOfDesc
 from kbroker.storage.file_names import STRAY_DIR
 from kbroker.storage.log.lifecycle import close, release_descriptors
 from kbroker.storage.log.owner import DefaultOwner
+from kbroker.turns.driver import Turns
 
 from .error_log import ErrorLog
 from .failure_reports import FailureReports
@@ -237,6 +238,35 @@ class LogStore(DefaultOwner):
                 if not isinstance(error, DiskFull):
                     self.report_failure(error.log_dir)
 
+    async def recover(
+        self, topic: str, index: int, topic_id: bytes, configs: DynamicConfigs, *, is_copy: bool
+    ) -> Log | None:
+        """Open a stored log in a thread if it may need a recovery, and else return None.
+
+        Meanwhile the node votes and sends heartbeats. Raises like `open`.
+        """
+        directory = self.holder(topic, index)
+        if directory is None:
+            return None
+        if descriptors.is_short():
+            self.release_descriptors()
+        config, now_ms = self._log_config(configs.topic(topic)), self._clock.wall_ms()
+        try:
+            recovery = directory.plan_recovery(
+                (topic, index), config, now_ms=now_ms, topic_id=topic_id, is_copy=is_copy
+            )
+            if recovery is None:
+                return None
+            log = await trio.to_thread.run_sync(recovery)
+        except OutOfDescriptors:
+            return None  # `open` closes other files, which a thread must not do
+        if self.directory_of(log) is None:
+            log.fail(DiskError(directory.path, "the log directory has failed"))
+            raise OfflineLogDir(f"log directory {directory.path} is offline")
+        log.owner = self
+        directory.add_log(log)
+        return log
+
     async def forget_predecessor(self, topic: str, index: int) -> None:
         """Drop a deleted log of this name from the checkpoints, so that `open` need not block."""
         for directory in self.directories:
@@ -378,18 +408,22 @@ class LogStore(DefaultOwner):
         if directory in self._online.values() and directory.futures.holds(topic, index):
             directory.drop_future(topic, index, self._clock.wall_ms(), delay_ms)
 
-    def set_strays_aside(self, is_ours: Callable[[str, int], bool]) -> None:
+    async def set_strays_aside(self, is_ours: Callable[[str, int], bool]) -> None:
         """Rename logs that belong to no replica of this broker. Raises DiskError on failure.
 
-        Our own logs that could not be opened stay in place for an operator to fix.
+        Our own logs that could not be opened stay in place for an operator to fix. No log may be
+        opened or deleted meanwhile.
         """
-        for directory in self._online.values():
+        turns = Turns(0)
+        for directory in self.directories:
             for topic, index in directory.logs.partitions():
                 if topic != CLUSTER_METADATA and not is_ours(topic, index):
                     directory.set_aside(topic, index, STRAY_DIR)
+                    await turns.step()
             for topic, index in directory.futures.partitions():
                 if not is_ours(topic, index):
                     self.drop_future(topic, index, directory, 0)
+                    await turns.step()
 
     # Background work.
 
@@ -440,11 +474,15 @@ class LogStore(DefaultOwner):
         ]
 
     async def write_offset_checkpoints(self, only: LogDir | None = None) -> None:
-        """Write the offset checkpoints of one directory or all, in a thread. Raises DiskError."""
-        for write in (
-            self.offset_checkpoints() if only is None else only.checkpoints.offset_writes()
-        ):
-            await trio.to_thread.run_sync(write, limiter=self.checkpoint_limiter)
+        """Write the offset checkpoints of one directory or all, in a thread. Raises DiskError.
+
+        They may use the reserve, since records must be deletable on a full disk.
+        """
+        for directory in self._all() if only is None else [only]:
+            for write in directory.checkpoints.offset_writes():
+                await trio.to_thread.run_sync(
+                    directory.reserve.spend_on, write, limiter=self.checkpoint_limiter
+                )
 
     def high_watermark_checkpoints(self) -> list[Callable[[], None]]:
         """Return calls that write changed high watermarks, or raise DiskError."""

@@ -4,9 +4,10 @@
         broker.addresses          # clients are served from here on, small coordinators included
 
 Order of the start: addresses (bound, not served yet), log directories, controller, registration,
-logs that the metadata image names, small coordinators, clients, large coordinators. Everything that
-runs is a task of the nurseries in `_serve`. At the end of the `async with`, requests in flight are
-answered, the logs are flushed and closed, and nothing is left running.
+logs that the metadata image names, a report of their directories, unfencing, small coordinators,
+clients, large coordinators. Everything that runs is a task of the nurseries in `_serve`. At the end
+of the `async with`, requests in flight are answered, the logs are flushed and closed, and nothing
+is left running.
 """
 
 from __future__ import annotations
@@ -62,6 +63,7 @@ if TYPE_CHECKING:
     from kbroker.security.authentication.sides import ListenerSecurity
     from kbroker.storage.disk.interface import Disk
 
+    from .replica_keeping import ReplicaKeeping
     from .security.authentication import NodeAuthentication
     from .settings import BrokerSettings
 
@@ -342,7 +344,8 @@ class Broker:
                 request,
                 self._config.initial_broker_registration_timeout_ms,
                 node.store.damaged_replicas,
-                is_recorded=partial(registration.is_in, controller.image),
+                image=controller.image,
+                prepare=partial(_report_logs, parts.replicas),
             )
         except RequestError as error:
             raise StartupError(f"cannot register with the controller: {error}") from error
@@ -352,7 +355,6 @@ class Broker:
         await state.start(parts.replicas.withdrawals.run)
         await state.start(parts.replicas.isr_changes.run)
         await state.start(parts.replicas.fetchers.run)
-        parts.store.set_strays_aside(partial(_has_replica, controller.image, self._config.node_id))
         await self._create_topics(parts, state)
         if users := self._config.kbroker_scram_users:
             from .security.users import set_users
@@ -428,10 +430,16 @@ def _has_others(image: MetadataImage, node_id: int) -> bool:
     return any(each.is_active for each in image.brokers.values() if each.broker_id != node_id)
 
 
-def _has_replica(image: MetadataImage, node_id: int, topic: str, index: int) -> bool:
-    found = image.topics.get(topic)
-    partition = None if found is None else found.partitions.get(index)
-    return partition is not None and node_id in partition.replicas
+async def _report_logs(replicas: ReplicaKeeping) -> bool:
+    """Tell the controller where the logs are. Return False if they are not all open yet.
+
+    It elects leaders when it unfences the broker, and only replicas in directories that it knows.
+    A log that was just created may stand in for a missing one, so it is reported after that.
+    """
+    if not replicas.publisher.has_opened_logs:
+        return False
+    await replicas.assignments.tell_once(without=replicas.publisher.created_at_start)
+    return True
 
 
 def socket_network(config: BrokerConfig) -> SocketNetwork:

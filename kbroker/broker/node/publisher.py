@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import logging
 from dataclasses import replace
+from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING, Final, Protocol
 
@@ -36,7 +37,7 @@ from .leader_news import LeaderNews
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Mapping
 
-    from kbroker.broker.log_dirs.assignments import Assignments
+    from kbroker.broker.log_dirs.assignments import Assignments, Replica
     from kbroker.broker.log_dirs.moves import Moves
     from kbroker.broker.log_dirs.store import LogStore
     from kbroker.broker.log_dirs.withdrawals import Withdrawals
@@ -46,6 +47,7 @@ if TYPE_CHECKING:
     from kbroker.config import DynamicConfigs
     from kbroker.controller.image.delta import ImageDelta
     from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage, TopicImage
+    from kbroker.storage.log.unified_log import Log
     from kbroker.storage.log_dir.log_dir import LogDir
 
 FAILED_AGAIN_MAX: Final = 16
@@ -99,6 +101,10 @@ class Publisher:
         self._is_registered = is_registered
         self._news = LeaderNews()
         self._has_caught_up = False
+        self.has_opened_logs = False  # all that the broker had when it registered
+        self.created_at_start: set[Replica] = set()  # those of them that were not on disk
+        # Held while partitions change, since opening and deleting a log both pause.
+        self._changing = trio.Lock()
         # Partitions that could not be created for lack of disk space, oldest first.
         self._awaiting_space: dict[tuple[bytes, int], None] = {}
         # Topics whose configuration has changed. None stands for all topics.
@@ -112,23 +118,36 @@ class Publisher:
         a crash, the next start completes the work from the metadata log.
         """
         with trio.CancelScope(shield=True):
-            changed: Mapping[bytes, Iterable[int]] = {}
-            if self._has_caught_up:
-                if delta.topics_deleted:
-                    await self._delete_topics(delta.topics_deleted.values())
-                changed = delta.partitions_changed
-            elif self._is_registered():
-                self._has_caught_up = True
-                changed = {key: topic.partitions for key, topic in image.topics_by_id.items()}
-            await self._configure(delta)
-            turns = Turns(ORDINARY_LOGS)
-            for topic_id, indexes in changed.items():
-                topic = image.topics_by_id[topic_id]
-                for index in sorted(indexes):
-                    await turns.step()
-                    await self._store.forget_predecessor(topic.name, index)
-                    await self._follow(topic, index, image.metadata_version)
-            self._news.tell(image)
+            try:
+                self._changing.acquire_nowait()  # without a pause between the image and the logs
+            except trio.WouldBlock:
+                await self._changing.acquire()
+            try:
+                await self._apply(delta, image)
+            finally:
+                self._changing.release()
+
+    async def _apply(self, delta: ImageDelta, image: MetadataImage) -> None:
+        changed: Mapping[bytes, Iterable[int]] = {}
+        if self._has_caught_up:
+            if delta.topics_deleted:
+                await self._delete_topics(delta.topics_deleted.values())
+            changed = delta.partitions_changed
+        elif self._is_registered():
+            self._has_caught_up = True
+            changed = {key: topic.partitions for key, topic in image.topics_by_id.items()}
+        await self._configure(delta)
+        turns = Turns(ORDINARY_LOGS)
+        for topic_id, indexes in changed.items():
+            topic = image.topics_by_id[topic_id]
+            for index in sorted(indexes):
+                await turns.step()
+                await self._store.forget_predecessor(topic.name, index)
+                await self._follow(topic, index, image.metadata_version)
+        if self._has_caught_up and not self.has_opened_logs:
+            await self._store.set_strays_aside(partial(_has_replica, image, self._node_id))
+            self.has_opened_logs = True
+        self._news.tell(image)
 
     async def _configure(self, delta: ImageDelta) -> None:
         """Apply changed configs, including those that went with a deleted topic."""
@@ -148,11 +167,12 @@ class Publisher:
             if failures == FAILED_AGAIN_MAX:
                 return
             await turns.step()
-            self._awaiting_space.pop((topic_id, index), None)
-            topic = image.topics_by_id.get(topic_id)
-            if topic is not None:
-                await self._follow(topic, index, image.metadata_version)
-                failures += (topic_id, index) in self._awaiting_space
+            async with self._changing:
+                self._awaiting_space.pop((topic_id, index), None)
+                topic = image.topics_by_id.get(topic_id)
+                if topic is not None:
+                    await self._follow(topic, index, image.metadata_version)
+                    failures += (topic_id, index) in self._awaiting_space
 
     def _state_of(self, topic: TopicImage, index: int) -> PartitionImage:
         """Return the partition's state, without leadership if another process has taken this id."""
@@ -170,15 +190,7 @@ class Publisher:
                 return
             assigned = state.directory_of(self._node_id)
             try:
-                opened = self._store.open(
-                    topic.name,
-                    index,
-                    topic.topic_id,
-                    self._configs,
-                    assigned,
-                    is_copy=len(state.replicas) > 1,
-                    exists=self._table.exists,
-                )
+                opened = await self._open(topic, index, assigned, is_copy=len(state.replicas) > 1)
             except OfflineLogDir as error:
                 if self._store.error_log.is_news(str(error)):
                     log.warning(
@@ -243,6 +255,15 @@ class Publisher:
                 coordinator.on_elected(index, partition, state.leader_epoch)
             elif was_leader:
                 coordinator.on_resigned(index)
+
+    async def _open(self, topic: TopicImage, index: int, assigned: bytes, *, is_copy: bool) -> Log:
+        wanted = (topic.name, index, topic.topic_id, self._configs)
+        recovered = await self._store.recover(*wanted, is_copy=is_copy)
+        if recovered is not None:
+            return recovered
+        if not self.has_opened_logs and self._store.holder(topic.name, index) is None:
+            self.created_at_start.add((topic.topic_id, index))
+        return self._store.open(*wanted, assigned, is_copy=is_copy, exists=self._table.exists)
 
     async def _remove(self, partition: Partition, state: PartitionImage) -> None:
         """Remove a replica that is no longer assigned to this broker."""
@@ -328,6 +349,12 @@ class Publisher:
         if None in topics:
             return self._table
         return (each for name in topics if name is not None for each in self._table.of_topic(name))
+
+
+def _has_replica(image: MetadataImage, node_id: int, topic: str, index: int) -> bool:
+    found = image.topics.get(topic)
+    partition = None if found is None else found.partitions.get(index)
+    return partition is not None and node_id in partition.replicas
 
 
 def _report_remains(topic: str, index: int, error: StorageError) -> None:

@@ -1,7 +1,7 @@
 """Registers this broker with the controller, sends heartbeats, and leaves in order.
 
 A broker starts fenced. The controller unfences it when a heartbeat shows that the broker has
-replayed its own registration. Source: BrokerLifecycleManager.
+replayed its own registration, and no longer asks to be fenced. Source: BrokerLifecycleManager.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from kbroker.wire.uuids import random_uuid, uuid_text
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Awaitable, Callable, Iterable, Mapping
 
     from kbroker.broker.log_dirs.assignments import Replica
     from kbroker.broker.server.binding import ListenerSettings
@@ -116,7 +116,7 @@ class Registration:
         self._beating = trio.CancelScope()
         self._log_once = LogOnce(trio.current_time)
         self._registration: BrokerRegistrationRequest | None = None
-        self._has_replayed_itself = False
+        self._is_prepared = False
         self._says_too_little = False
         self._has_left = False
         self._leaving: trio.CancelScope | None = None
@@ -129,14 +129,17 @@ class Registration:
         timeout_ms: int,
         damaged: Mapping[Replica, bytes] | None = None,
         *,
-        is_recorded: Callable[[], bool] = lambda: False,
+        image: MetadataImage,
+        prepare: Callable[[], Awaitable[bool]],
     ) -> None:
         """Register this broker and wait until it is unfenced. Raises RequestError if rejected.
 
         Transient errors are retried for `timeout_ms`: there may be no controller yet, or an earlier
-        incarnation's session may still be alive. Once the registration `is_recorded` in this node's
-        metadata, a timeout is always retried, since this node's own controller responds only when
-        the logs are open.
+        incarnation's session may still be alive. That time begins anew after a timeout if the
+        quorum has a leader or `image` has the registration: a controller responds only when the
+        logs of its own node are open.
+
+        The broker asks to stay fenced until `prepare` has returned True.
 
         `damaged` has the directory ids of the replicas that have lost records since a clean stop.
         They are in DAMAGED_DIRECTORY while the broker registers, so that our controller takes
@@ -160,28 +163,29 @@ class Registration:
                     # Apache Kafka's controller would not elect them once the broker is unfenced.
                     await self._assign(self.broker_epoch, damaged)
                     damaged = None
+                self._is_prepared = self._is_prepared or await prepare()
                 answer = await self._beat()
                 if answer is not None and not answer.is_fenced:
                     return
-                if trio.current_time() >= again_s and self._is_registration_missing:
+                if trio.current_time() >= again_s and self._is_missing_from(image):
                     is_registered = False
             except RequestError as error:
-                is_opening_logs = error.code is ErrorCode.REQUEST_TIMED_OUT and is_recorded()
-                is_late = trio.current_time() >= deadline_s and not is_opening_logs
-                if error.code not in MAY_PASS or is_late:
+                may_be_opening_logs = self._has_quorum() or self.is_in(image)
+                if error.code is ErrorCode.REQUEST_TIMED_OUT and may_be_opening_logs:
+                    deadline_s = trio.current_time() + timeout_ms / 1000
+                elif error.code not in MAY_PASS or trio.current_time() >= deadline_s:
                     raise
                 if self._log_once.is_news(str(error)):
                     log.info("this broker cannot register yet: %s", error)
                 pause_s = REGISTRATION_RETRY_S
             await trio.sleep(pause_s)
 
-    @property
-    def _is_registration_missing(self) -> bool:
-        """Whether this node's metadata lack the registration at the offset that its epoch names.
+    def _is_missing_from(self, image: MetadataImage) -> bool:
+        """Return True if the image lacks the registration at the offset that its epoch names.
 
         That lasts if it was made at a controller with another log, such as one on an empty volume.
         """
-        return not self._has_replayed_itself and self._applied_offset() >= self.broker_epoch
+        return not self.is_in(image) and self._applied_offset() >= self.broker_epoch
 
     async def _assign(self, broker_epoch: int, directories: Mapping[Replica, bytes]) -> bool:
         """Return False if the controller refuses. Raises RequestError if that may pass."""
@@ -209,7 +213,6 @@ class Registration:
         (BrokerRegistrationTracker). A broker in controlled shutdown waits until the others have
         seen it, so that triggers a heartbeat, as does a change of cordoned.log.dirs.
         """
-        self._has_replayed_itself = self._has_replayed_itself or self.is_in(image)
         if delta.configs_changed and self._cordoned() != self._reported_cordoned:
             self._urgent.set()
         if any(
@@ -371,7 +374,7 @@ class Registration:
             broker_epoch=self.broker_epoch,
             current_metadata_offset=self._applied_offset(),
             # The offset alone proves nothing to a controller that has another metadata log.
-            want_fence=self._is_stalled() or not self._has_replayed_itself,
+            want_fence=self._is_stalled() or not self._is_prepared,
             want_shut_down=want_shut_down,
             offline_log_dirs=list(self._offline),
             cordoned_log_dirs=self._cordoned(),

@@ -161,7 +161,7 @@ async def test_stray_logs_and_stray_future_logs_are_set_aside() -> None:
     await store.close(7)
     store = rig.open()
     (directory,) = store.directories
-    store.set_strays_aside(lambda topic, index: topic in ("kept", "coming"))
+    await store.set_strays_aside(lambda topic, index: topic in ("kept", "coming"))
     assert directory.logs.partitions() == [("__cluster_metadata", 0), ("kept", 0)]
     assert directory.futures.partitions() == [("coming", 0)]
     found = map(parse_partition_dir, rig.disk.list_dir("/data"))

@@ -38,6 +38,7 @@ KINDS = {
         **OF_A_LOG,
         "leader-epoch-checkpoint": Kind("leader-epoch-checkpoint", may_refuse=True),
         "quorum-state": Kind("quorum-state", may_refuse=True),
+        "kbroker.committed": Kind(r"kbroker\.committed"),
         ".checkpoint": Kind(rf"{OFFSET}-\d{{10}}\.checkpoint", may_refuse=True),
         "leftover": Kind(r".*\.(deleted|part|tmp)|aside-.*"),
     },

@@ -6,10 +6,12 @@ import pytest
 import trio
 
 from kbroker.broker.node.errors import StartupError
+from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until_async
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.disk.reserved_space import RESERVE_FILE, RESERVE_INODES
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from tests.kbroker.broker.log_dirs.two_dirs import OTHER, Admin, TwoDirs, create
 from tests.sim.simulator.broker import DATA
 
@@ -50,6 +52,17 @@ class Laptop(TwoDirs):
 
 async def is_writable(admin):
     return await admin.produce("kept", bytes(20_000)) is ErrorCode.NONE
+
+
+async def test_records_are_deleted_on_a_full_disk(autojump_clock):
+    laptop = Laptop()
+    async with laptop.broker(*TOPICS, settings=SETTINGS) as client:
+        assert await Admin(client).produce("kept", b"a") is ErrorCode.NONE
+        laptop.fill_up()
+        response = await client.call(request_for.delete_records("kept", 1), DeleteRecordsResponse)
+        (deleted,) = response.topics[0].partitions
+        assert (deleted.error_code, deleted.low_watermark) == (ErrorCode.NONE, 1)
+        laptop.disk.limit(DATA, None)
 
 
 @pytest.mark.parametrize("ending", ["clean stop", "kill"])
