@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 # A batch tries so often to roll. A save may fail, or another epoch may begin during it.
 ATTEMPTS_MAX = 3
-FLUSHED_WITHIN_S = 30.0  # after which a batch that waits to roll times out
+FLUSHED_WITHIN_S = 30.0  # after which a batch that waits for a flush may time out
 
 
 class Rolls:

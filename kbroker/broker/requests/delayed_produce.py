@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.broker.partitions.partition import ACKS_NONE
+from kbroker.broker.partitions.partition import ACKS_ALL, ACKS_NONE
+from kbroker.broker.partitions.rolls import FLUSHED_WITHIN_S
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import (
     PartitionProduceResponse,
@@ -49,7 +50,10 @@ class DelayedProduce(DelayedOperation[ProduceResponse | None]):
         ctx: RequestContext,
     ) -> None:
         self._has_response = has_response = request.acks != ACKS_NONE
-        super().__init__(trio.current_time() + request.timeout_ms / 1000 if has_response else inf)
+        timeout_s = request.timeout_ms / 1000 if has_response else inf
+        if timeout_s < FLUSHED_WITHIN_S and not _needs_followers(request.acks, pending):
+            timeout_s = FLUSHED_WITHIN_S  # Kafka flushes before the timeout begins to count
+        super().__init__(trio.current_time() + timeout_s)
         self._response = response
         self._pending = pending
         self._ctx = ctx
@@ -99,3 +103,7 @@ class DelayedProduce(DelayedOperation[ProduceResponse | None]):
             return response
         close_if_failed(response)
         return None
+
+
+def _needs_followers(acks: int, pending: list[PendingAck]) -> bool:
+    return acks == ACKS_ALL and any(partition.is_replicated for partition, _, _ in pending)

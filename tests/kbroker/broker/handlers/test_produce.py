@@ -466,7 +466,7 @@ async def test_with_acks_1_and_flush_messages_1_the_response_does_not_wait_for_f
 async def test_a_produce_that_does_not_commit_in_time_gets_request_timed_out(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
-    path.add("t", config=LogConfig(flush_messages=1))
+    path.add("t", replicas=(1, 2))
     started = trio.current_time()
     response = await waiting(path, request(batch(b"a"), acks=-1))
     answer = response.responses[0].partition_responses[0]

@@ -6,15 +6,19 @@ import pytest
 import trio
 
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import until_async
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import OffsetFetchResponse
+from kbroker.wire.messages.produce import ProduceResponse
 from tests.sim.simulator.cluster import simulate
 
 from . import damaged
 from .damaged import BIG, FOLDER, A, B, assert_whole, filled, replica, start, state
 from .replicated import ALL, LEADER, TOPIC, ask, create, latest, led, produce, values_of
+from .transacting import calling
 
 SLOW_S = 2.0
 NO_SYNC = {"kbroker.log.sync": "false"}
@@ -86,6 +90,20 @@ def test_a_write_waits_for_a_slow_disk_as_its_acks_and_settings_say(acks, settin
         assert (await latest(cluster, 1)).offset == 2
 
     alone(story, settings)
+
+
+@pytest.mark.parametrize(("sync_s", "code"), [(SLOW_S, 0), (40, ErrorCode.REQUEST_TIMED_OUT)])
+def test_a_write_with_a_timeout_of_0_waits_up_to_30_seconds_for_its_only_disk(sync_s, code):
+    async def story(cluster):
+        node = await created(cluster)
+        node.disk.sync_s = (sync_s, sync_s)
+        async with calling(cluster, 1) as caller:
+            request = request_for.produce(TOPIC, batch(b"x", timestamps=[1]), timeout_ms=0)
+            response = await caller.call(request, ProduceResponse, 12)
+        assert response.responses[0].partition_responses[0].error_code == code
+        node.kill()
+
+    alone(story, {"broker.session.timeout.ms": "600000"})
 
 
 def test_an_acks_1_write_is_synced_in_the_background():
