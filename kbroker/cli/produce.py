@@ -17,7 +17,7 @@ from kbroker.cli.shared.records.encoding import (
     advise_option,
     schema_context,
 )
-from kbroker.cli.shared.records.expiry import ExpiryWarning
+from kbroker.cli.shared.records.expiry import Expiry
 from kbroker.cli.shared.remote import add_bootstrap, first_of, open_cluster, with_cluster
 from kbroker.cli.shared.streams.line_input import LineSplitter, Source
 from kbroker.cli.shared.streams.output import count_text, printable
@@ -128,6 +128,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             "that gives bytes that are not UTF-8, and else text",
         )
     parser.add_argument(
+        "--missing-value",
+        choices=FORM_FIELDS["missing_value"],
+        help="with --json: what an exported record without a value is (default: it is refused)",
+    )
+    parser.add_argument(
+        "--large-numbers",
+        choices=FORM_FIELDS["large_numbers"],
+        help="with --json: keep numbers above 2^53 that the exporting tool has probably changed "
+        "(default: they are refused)",
+    )
+    parser.add_argument(
         "--key-separator", metavar="TEXT", help="split each line into key and value at this text"
     )
     parser.add_argument("--key", metavar="TEXT", help="give every record this key")
@@ -147,6 +158,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--timestamp",
         metavar="TIME",
         help=f"give every record this timestamp: {TIME_FORMS} (default: now)",
+    )
+    parser.add_argument(
+        "--allow-expired",
+        action="store_true",
+        help="send records that are older than the topic's retention, which then deletes them "
+        "(default: a topic that this command creates gets a longer retention, and any other "
+        "refuses them)",
     )
     parser.add_argument(
         "--partition",
@@ -398,22 +416,30 @@ async def _produce(
             f"--partition {arguments.partition}: the partitions of {arguments.topic} are 0 to "
             f"{count - 1}."
         )
+    expiry = Expiry(cluster, arguments.topic, is_new=is_new, is_allowed=arguments.allow_expired)
     try:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(warn_of_lost_quorum, producer, lambda: open_cluster(arguments))
-            await _send_with_progress(cluster, producer, LineSplitter(arguments), lines, source)
+            await _send_with_progress(
+                cluster, producer, LineSplitter(arguments), lines, source, expiry
+            )
             nursery.cancel_scope.cancel()
     except BaseExceptionGroup as group:
         raise first_of(group) from None
 
 
 async def _send_with_progress(
-    cluster: Cluster, producer: Producer, splitter: LineSplitter, lines: _Lines, source: Source
+    cluster: Cluster,
+    producer: Producer,
+    splitter: LineSplitter,
+    lines: _Lines,
+    source: Source,
+    expiry: Expiry,
 ) -> None:
     with meter("produce", source.size_bytes, other_is_terminal=source.is_terminal) as progress:
         try:
             with closing(Held()) as held:
-                await _send_all(cluster, producer, splitter, lines, source, progress, held)
+                await _send_all(cluster, producer, splitter, lines, source, expiry, progress, held)
         except UserError as error:
             await producer.flush()
             if lines.has_met_schema and not producer.sent_count:
@@ -428,6 +454,7 @@ async def _send_all(
     splitter: LineSplitter,
     lines: _Lines,
     source: Source,
+    expiry: Expiry,
     progress: Meter,
     held: Held,
 ) -> None:
@@ -439,7 +466,6 @@ async def _send_all(
     read_bytes, has_told = 0, False
     may_hold = not lines.is_streamed and not source.is_terminal
     count = producer.partition_count
-    expiry = ExpiryWarning(cluster, lines.topic)
 
     def read(records: list[GivenRecord]) -> int:
         nonlocal has_told
@@ -458,23 +484,24 @@ async def _send_all(
             size = await trio.to_thread.run_sync(read, records, abandon_on_cancel=True)
         except UserError:
             if not (may_hold and lines.has_met_schema):
-                await _send(producer, records, expiry)
+                await expiry.check(records)
+                await _send(producer, records)
             raise
+        await expiry.check(records)
         if may_hold and lines.has_met_schema:
             held.add(records)
         else:
-            await _send(producer, records, expiry)
+            await _send(producer, records)
         read_bytes += size
         progress.update(read_bytes, producer.sent_count, read_bytes)
         if not size:
             break
     for records in held.chunks():
-        await _send(producer, records, expiry)
+        await _send(producer, records)
         progress.update(read_bytes, producer.sent_count, read_bytes)
 
 
-async def _send(producer: Producer, records: list[GivenRecord], expiry: ExpiryWarning) -> None:
-    await expiry.check(records)
+async def _send(producer: Producer, records: list[GivenRecord]) -> None:
     now = now_ms()
     for each in records:
         timestamp_ms = now if each.timestamp_ms is None else each.timestamp_ms

@@ -1,12 +1,12 @@
-"""Tells whether a topic's retention will soon delete a record because of its timestamp."""
+"""Tells whether a topic's retention will soon delete a record for its timestamp, and raises it."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.wire.codes import ResourceType
+from kbroker.wire.codes import ConfigOperation, ResourceType
 
-from .configs import Resource, describe_configs
+from .configs import Change, Resource, alter_configs, describe_configs
 
 if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
@@ -31,6 +31,12 @@ async def retention_by_timestamp(cluster: Cluster, topic: str) -> Config | None:
     ):
         return None
     return configs["retention.ms"]
+
+
+async def set_retention(cluster: Cluster, topic: str, retention_ms: int) -> None:
+    """Set a topic's `retention.ms`. Raises ClientError."""
+    change = Change(ConfigOperation.SET, "retention.ms", str(retention_ms))
+    await alter_configs(cluster, Resource(ResourceType.TOPIC, topic), [change], validate_only=False)
 
 
 def expires_soon(age_ms: int, retention_ms: int) -> bool:

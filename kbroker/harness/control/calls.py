@@ -38,6 +38,9 @@ if TYPE_CHECKING:
     T = TypeVar("T")
     HubMethod: TypeAlias = Callable[Concatenate["HubCalls", P], Awaitable[T]]
 
+    # By the topic's id in hex: the digest of its records in the seed, or "" until all are written.
+    SeedNotes: TypeAlias = dict[str, str]
+
     class AgentStatus(TypedDict):
         """The state of a node. Its addresses and metadata offset are present only while it runs."""
 
@@ -108,6 +111,12 @@ class Calls(Protocol):
 
         Returns None if the data directory was already used by an earlier process.
         """
+
+    async def read_seed_notes(self) -> SeedNotes | None:
+        """Return what `write_seed_notes` has stored, or None if the node's data is temporary."""
+
+    async def write_seed_notes(self, *, notes: SeedNotes) -> None:
+        """Store which records of a seed the topics have got, durably."""
 
     async def read_files(self, *, bytes_max: int) -> Files:
         """Return the files of a stopped broker, for a snapshot."""

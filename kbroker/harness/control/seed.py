@@ -15,12 +15,13 @@ It can also be a gap in the offsets, a whole transaction, or a batch in a chosen
 or be the items of an array. Records may be the exports of other tools, and those that name no topic
 belong to the topic that was last described.
 
-If the default retention would delete a record of the seed within a day, the age of the oldest
+If the broker's retention would delete a record of the seed within a day, the age of the oldest
 record is added to the topic's `retention.ms`. That record then stays as long as a new one would.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import re
@@ -75,7 +76,9 @@ _DEFAULT_FIELDS: Final = (
     "keep_schema_ids",
     *FORM_FIELDS,
 )
-_TOPIC_FIELDS: Final = frozenset(("topic", "partitions", "configs", *_DEFAULT_FIELDS))
+_TOPIC_FIELDS: Final = frozenset(
+    ("topic", "partitions", "configs", "allow_expired", *_DEFAULT_FIELDS)
+)
 _GAP_FIELDS: Final = ("topic", "gap", "partition")
 _TRANSACTION_FIELDS: Final = ("topic", "transaction", "records", "partition", "id")
 _REMOVED_FIELDS: Final = ("removed_first", "removed_between", "removed_last")
@@ -100,7 +103,7 @@ class Extent(NamedTuple):
     """The partition count that a topic's initial records need, and their oldest timestamp."""
 
     partition_count: int  # 0 if no entry names a partition
-    oldest_ms: int | None  # None if no entry has a timestamp
+    oldest_ms: int | None  # None if no entry has a timestamp, or if the records may be expired
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,6 +120,8 @@ class Seed:
     extents: dict[str, Extent] = field(default_factory=dict)
     # The topics without those whose partitions only follow from their records.
     described: Sequence[TopicArgument] = ()
+    # Of each topic's lines, to tell an edit. Those of its records would change with a schema.
+    digests: dict[str, str] = field(default_factory=dict)
 
     def after(self, topics: Sequence[TopicArgument]) -> Seed:
         """Return a copy with `topics` listed first, so that they override those of equal name."""
@@ -140,6 +145,7 @@ def read_seed(
     schemas: list[SchemaLine] = []
     entry_lines: list[tuple[int, str, str, Fields]] = []
     notes = seed_notes()
+    may_be_expired: set[str] = set()
     for position, (where, fields) in enumerate(_objects(path, fill)):
         if _is_schema_line(fields):
             _check_names(fields, SCHEMA_LINE_FIELDS, where)
@@ -158,7 +164,10 @@ def read_seed(
         else:
             topics[name] = _topic(fields, where)
             defaults[name] = {n: fields[n] for n in _DEFAULT_FIELDS if n in fields}
+            if fields.get("allow_expired"):
+                may_be_expired.add(name)
     records: dict[str, list[Entry]] = {}
+    digests = _digests(entry_lines, defaults)
     for position, where, name, fields in entry_lines:
         own = defaults.get(name, {})
         keeps_ids = own.get("keep_schema_ids", False)
@@ -183,10 +192,19 @@ def read_seed(
             )
         records.setdefault(name, []).append(entry)
     extents = {name: _extent(listed) for name, listed in records.items()}
+    for name in may_be_expired & extents.keys():
+        extents[name] = extents[name]._replace(oldest_ms=None)
     described = list(topics.values())
     for name, extent in extents.items():
         topics.setdefault(name, TopicArgument(name, extent.partition_count or None, {}))
-    seed = Seed(list(topics.values()), records, schemas, extents=extents, described=described)
+    seed = Seed(
+        list(topics.values()),
+        records,
+        schemas,
+        extents=extents,
+        described=described,
+        digests=digests,
+    )
     return encode(seed) if schemas and encode else seed
 
 
@@ -359,6 +377,17 @@ def _objects(path: str, fill: Callable[[str], str] = str) -> Iterator[tuple[str,
     return JsonInput(f"The seed {path}, line").read_all(lines)
 
 
+def _digests(
+    entry_lines: Iterable[tuple[int, str, str, Fields]], defaults: dict[str, Fields]
+) -> dict[str, str]:
+    hashes = {}
+    for _, _, name, fields in entry_lines:
+        if name not in hashes:
+            hashes[name] = hashlib.sha256(ascii(sorted(defaults.get(name, {}).items())).encode())
+        hashes[name].update(ascii(fields).encode())
+    return {name: each.hexdigest() for name, each in hashes.items()}
+
+
 def _extent(entries: Sequence[Entry]) -> Extent:
     counts = (index + 1 for index in named_partitions(entries) if index is not None)
     times = [each.timestamp_ms for each in records_of(entries)]
@@ -382,7 +411,12 @@ def _topic_name(fields: object, where: str, above: str | None) -> str:
 
 
 def _is_export(fields: Fields) -> bool:
-    return is_exported(fields) or tool_of(fields) is not None
+    if is_exported(fields):
+        return True
+    return (
+        tool_of({name: each for name, each in fields.items() if name not in FORM_FIELDS})
+        is not None
+    )
 
 
 def _is_schema_line(fields: object) -> TypeGuard[Fields]:
@@ -405,8 +439,9 @@ def _topic(fields: Fields, where: str) -> TopicArgument:
         raise UserError(f"{where}: {count!r} is not a valid number of partitions.")
     if not isinstance(configs, dict):
         raise UserError(f"{where}: configs must be an object.")
-    if not isinstance(fields.get("keep_schema_ids", False), bool):
-        raise UserError(f"{where}: keep_schema_ids must be true or false.")
+    for name in ("keep_schema_ids", "allow_expired"):
+        if not isinstance(fields.get(name, False), bool):
+            raise UserError(f"{where}: {name} must be true or false.")
     named_form(fields, where)
     texts = {key: setting_text(f"{where}: {key}", value) for key, value in configs.items()}
     return TopicArgument(fields["topic"], count, texts)

@@ -6,7 +6,7 @@ prints, or else by trying the versions of its topic's subject. The id is kept un
 evidence against it, and the record is refused if the evidence points two ways.
 
 If no schema fits, decoded JSON is refused, and bytes are stored unchanged with a warning. Bytes
-also keep their ids, with a warning, if `produce` has no registry or cannot reach it.
+also keep their ids, with a warning, if `produce` is given no registry.
 """
 
 from __future__ import annotations
@@ -125,12 +125,12 @@ class Chooser:
                 )
             return False
         if part.form is Form.TEXT:
-            self._notes.add(
-                subject,
-                f"{part.where}: the {part.name} is stored as text, although there is a subject "
-                f"{subject!r}. If the export has decoded it, {self._name_subject(part, subject)}.",
+            raise InvalidArgument(
+                f"{part.where}: the {part.name} is text, but there is a subject {subject!r}. If "
+                f"the export has decoded it, {self._name_subject(part, subject)}. To store it as "
+                f"text, {self._advise(part.topic, 'exported_by', 'kbroker')}."
             )
-        return part.form is not Form.TEXT
+        return True
 
     def _find_misspelled(self, subject: str) -> str | None:
         def letters(name: str) -> str:
@@ -168,6 +168,13 @@ class Chooser:
         kept = _read(given, part, payload) if given and (is_own or not is_named) else None
         if best and (kept is None or kept.is_exact < best[0].is_exact):
             chosen = self._narrowest(part, best)
+            if chosen.is_partial and not is_named:
+                raise self._refusal(
+                    part,
+                    f"It has fields that {chosen.schema.name} lacks. Register the schema that it "
+                    "was written with. To use that subject anyway, "
+                    f"{self._name_subject(part, chosen.schema.name.subject)}.",
+                )
             self._note_partial(part, chosen)
             return chosen.schema.id
         if best and kept and not is_own and kept.is_exact == best[0].is_exact:

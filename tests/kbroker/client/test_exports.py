@@ -6,7 +6,7 @@ import re
 import pytest
 
 from kbroker.cli import main
-from kbroker.cli.shared.times import now_ms, time_text
+from kbroker.cli.shared.times import now_ms
 from kbroker.client.record_json.forms import SchemaContext, parse_record
 from kbroker.client.record_json.notes import NOTES_MAX, Notes
 from kbroker.common.inputs import UserError
@@ -28,6 +28,7 @@ API |= {"headers": {}, "keySize": None, "headersSize": 0, "keySerde": None}
 SPARK = {"key": "k", "topic": "t", "partition": 0, "offset": 3, "timestamp": ISO}
 SPARK |= {"timestampType": 0}
 WHOLE = {"topic": "t", "key": "k", "value": "v", "timestamp": AT}
+TOMBSTONE = {"missing_value": "tombstone"}
 KAF = {"key": "", "offset": 3, "partition": 0, "timestamp": ISO}
 PROTOBUF = "\0\0\0\0\1\0\x08\x01\x12\x07\n\x05a\ufffdb"  # a string in a nested message
 FIXED = "\0\0\0\0\1\2\2\t~~~~~~~~\x15~~~~\x1a\x03\ufffd"  # a message index, and fixed-size numbers
@@ -85,16 +86,25 @@ EXPORTS = [
         RPK | {"key": "k", "value": "v", "headers": [{"key": "a", "value": v} for v in "12"]},
         (b"k", b"v", [("a", b"1"), ("a", b"2")]),
     ),
-    (RPK, (None, None, [])),
-    (SPARK, (b"k", None, [])),
+    (RPK | TOMBSTONE, (None, None, [])),
+    (RPK | {"missing_value": "empty"}, (None, b"", [])),
+    (KAF | {"topic": "t", "payload": ""} | TOMBSTONE, (None, None, [])),
+    (KAF | {"topic": "t", "payload": "", "missing_value": "empty"}, (None, b"", [])),
+    (
+        console(wrapped({"id": ROUNDED}, "json", 26), large_numbers="keep"),
+        (None, b'{"id":%d}' % ROUNDED, []),
+    ),
+    (console(wrapped([6.02e23], "json", 10)), (None, b"[6.02E+23]", [])),
+    (SPARK | {"value": "dg==", "value_encoding": "text"}, (b"k", b"dg==", [])),
+    (SPARK | TOMBSTONE, (b"k", None, [])),
     (SPARK | {"value": "v", "headers": [{"key": "a"}]}, (b"k", b"v", [("a", None)])),
-    ({"offset": 3, "timestamp": AT, "key": "k"}, (b"k", None, [])),
-    ({"offset": 3, "timestamp": AT, "valueSchemaId": None}, (None, None, [])),
+    ({"offset": 3, "timestamp": AT, "key": "k"} | TOMBSTONE, (b"k", None, [])),
+    ({"offset": 3, "timestamp": AT, "valueSchemaId": None} | TOMBSTONE, (None, None, [])),
     (
         SAVED | {"Key": "k", "Value": "é", "Headers": {"a": None}},
         (b"k", b"\xc3\xa9", [("a", None)]),
     ),
-    (SAVED, (None, None, [])),
+    (SAVED | TOMBSTONE, (None, None, [])),
     (
         events(
             API | {"content": "\ufffd", "valueSize": 3, "headers": {"a": "é"}, "headersSize": 3}
@@ -224,7 +234,6 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
     assert found == [(*expected, AT) for _, expected in EXPORTS]
     warnings = [
         "Topic 't' did not exist",
-        "it becomes a tombstone",
         "the header 'a' has no value",
         "kafka-ui saves the text that it shows",
         "keeps the schema id 1",
@@ -242,10 +251,22 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
         ({"offset": 0, "payload": None, "payload_error": "?"}, "without -s"),
         ({"offset": 0, "payload": "", "headers": ["a"]}, "[name, value, name, value, ...]"),
         (RPK | {"value": "\ufffd"}, "Export it with kcat -J"),
-        (RPK | {"headers": [{"key": "a", "value": "\ufffd"}]}, "Export it with kcat -J"),
+        (RPK | {"value": "", "headers": [{"key": "a", "value": "\ufffd"}]}, "with kcat -J"),
+        ({"offset": 0, "value": "\ufffd"}, "Export it with kcat -J"),
+        *(
+            (each, "may be a tombstone or an empty value")
+            for each in (RPK, SPARK, SAVED, API | {"valueSize": 0}, KAF | {"payload": ""})
+        ),
+        (console(wrapped("v", "text", 1), key=sizeless(ROUNDED)), "has probably rounded"),
+        (console(sizeless({"id": ROUNDED}, "json")), "has probably rounded"),
+        (console(wrapped({"id": str(ROUNDED)}, "json", 26)), "has probably put the number"),
+        (KAF | {"payload": {"id": -ROUNDED}}, "has probably rounded"),
+        (SPARK | {"value": "dg=="}, "'dg==' is probably base64"),
+        (SPARK | {"value": "eyJpZCI6NzB9"}, "is probably base64"),
+        (SPARK | {"value": {"type": "Buffer", "data": [1]}}, "a Buffer of Node.js"),
         (RPK | {"value": "\ufffd", "key_subject": "s"}, "Export it with kcat -J"),
         (RPK | {"value_size": 3}, "without --meta-only"),
-        (SAVED | {"Key": "\ufffd"}, "Export it with kcat -J"),
+        (SAVED | {"Key": "\ufffd"} | TOMBSTONE, "Export it with kcat -J"),
         (api("Fallback", "\ufffd", 1), "valueSerde=Base64"),
         (api("ProtobufFile", "{}", 2), "valueSerde=Base64"),
         (api("Int32", "x", 4), "valueSerde=Base64"),
@@ -258,7 +279,7 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
         ({"topic": "t", "value": "", "kye": "k"}, "Did you mean key?"),
         ({"topic": "t", "value": "", "partiton": 0}, "Did you mean partition?"),
         ({"topic": "t", "value": "", "valueSubject": "s"}, "Did you mean value_subject?"),
-        (SPARK | {"Value": "v"}, "Did you mean value?"),
+        (SPARK | {"Value": "v"} | TOMBSTONE, "Did you mean value?"),
         (SPARK | {"value_size": 3}, "without --meta-only"),
         ({"topic": "t", "offset": 0, "timestamp_type": "CreateTime"}, 'with a "value"'),
         ({"offset": 0, "value": "", "Key": "k"}, "Did you mean key?"),
@@ -319,26 +340,20 @@ def test_a_record_that_cannot_be_restored_is_refused_with_its_line_and_a_fix(
             "If Redpanda Console has added them",
         ),
         ({"offset": 0, "value": "CJYB"}, b"CJYB", "If it is base64"),
-        ({"offset": 0, "value": "\ufffd"}, "\ufffd".encode(), "bytes that the export has lost"),
         ({"offset": 0, "payload": "CJYB"}, b"CJYB", "If it is base64"),
         (kafkactl("089601"), b"089601", "If it is hex"),
         (kafkactl("v", Headers={"a": "/w=="}), b"v", "the header 'a' is stored as the text"),
         (RPK | {"value": "v", "headers": [{"key": "a", "value": ""}]}, b"v", "a header is empty"),
         (in_sorted_order(RPK) | {"value": "CJYB"}, b"CJYB", "If it is base64"),
-        (KAF | {"topic": "t", "payload": ""}, b"", "kaf prints a tombstone in the same way"),
         (console(wrapped({"id": 7}, "json", 9)), b'{"id":7}', "Include raw data"),
         (console({"payload": {"id": 7}, "encoding": "json"}), b'{"id":7}', "Include raw data"),
         (console(sizeless("v")), b"v", "the quotes around a string"),
-        (console(wrapped("v", "text", 1), key=sizeless(ROUNDED)), b"v", "rounded"),
-        (console(sizeless({"id": ROUNDED}, "json")), b'{"id":%d}' % ROUNDED, "rounded"),
         (console(wrapped("v", "text", 1), key=sizeless("")), b"v", "may lack the key"),
         (with_headers('""'), b"v", "a header is empty"),
         (in_sorted_order(SAVED | {"Headers": {"a": "1"}, "Value": "user"}), b"user", "base64"),
         (in_sorted_order(kafkactl("v", Key="CJYB")), b"v", "If it is base64"),
-        (API | {"valueSize": 0}, None, "becomes a tombstone"),
         (WHOLE | {"valueSubject": None}, b"v", "ignored: valueSubject."),
-        (SPARK, None, "becomes a tombstone"),
-        (SPARK | {"message_id": "x"}, None, "becomes a tombstone"),
+        (SPARK | {"message_id": "x"} | TOMBSTONE, None, "ignored: message_id."),
         (SPARK | {"value": "v", "headers": [{"key": "a", "value": "YWJj"}]}, b"v", "header 'a'"),
         (SPARK | {"value": {"bytes": "v"}}, b'{"bytes":"v"}', "wrapped the record's bytes"),
         ({"offset": 0, "key": {"data": [1]}, "value": "v"}, b"v", "wrapped the record's bytes"),
@@ -370,10 +385,11 @@ def test_a_record_that_may_have_meant_other_bytes_causes_a_warning(
 
 
 def test_many_unknown_fields_do_not_hide_a_warning_about_content(tmp_path, caplog):
-    seeded(tmp_path, *(WHOLE | {f"extra{n}": n} for n in range(NOTES_MAX + 5)), SPARK)
+    extras = (WHOLE | {f"extra{n}": n} for n in range(NOTES_MAX + 5))
+    seeded(tmp_path, *extras, SPARK | {"value": "CJYB"})
     assert len(caplog.messages) == NOTES_MAX + 2
     assert "not shown" in caplog.messages[-2]
-    assert "becomes a tombstone" in caplog.messages[-1]
+    assert "If it is base64" in caplog.messages[-1]
 
 
 def test_a_record_in_a_program_is_refused_for_any_unknown_field():
@@ -381,8 +397,21 @@ def test_a_record_in_a_program_is_refused_for_any_unknown_field():
         parse_given({"id": 7, "value": "2.50"}, "Record 1", SchemaContext("t", False), Notes())
 
 
+@pytest.fixture
+def produce_aged(shared, tmp_path, capfd):
+    """Produce records of these ages to a topic named for the test. Return status and errors."""
+
+    def produce(ages_days, *options):
+        times = (now_ms() - int(each * DAY_MS) for each in ages_days)
+        path = write(tmp_path, *({"key": "k", "value": "v", "timestamp": each} for each in times))
+        words = ["--json", "--file", path, "--bootstrap", shared.bootstrap, *options]
+        return main(["produce", tmp_path.name, *words]), capfd.readouterr().err
+
+    return produce
+
+
 @pytest.mark.parametrize(
-    ("config", "age_days", "warns"),
+    ("config", "age_days", "is_refused"),
     [
         ("", 8, True),
         ("", 1, False),
@@ -394,26 +423,47 @@ def test_a_record_in_a_program_is_refused_for_any_unknown_field():
         ("message.timestamp.type=LogAppendTime", 8, False),
     ],
 )
-def test_produce_warns_once_if_the_topics_retention_will_soon_delete_a_record(
-    shared, tmp_path, capfd, config, age_days, warns
+def test_produce_refuses_a_record_that_the_topics_retention_would_delete(
+    shared, tmp_path, produce_aged, config, age_days, is_refused
 ):
     topic = tmp_path.name
     shared.create_topics([f"{topic}:1:{config}" if config else topic])
-    old = {"key": "k", "value": "v", "timestamp": now_ms() - age_days * DAY_MS}
-    new = old | {"timestamp": now_ms() - 1}
-    path = write(tmp_path, new, old, new, old | {"timestamp": old["timestamp"] + 1})
-    assert main(["produce", topic, "--json", "--file", path, "--bootstrap", shared.bootstrap]) == 0
-    errors = capfd.readouterr().err
-    assert errors.count("may be deleted soon") == warns
-    assert (time_text(old["timestamp"]) in errors) == warns
+    status, errors = produce_aged([0, age_days, 0])
+    assert (status, "--allow-expired" in errors, bool(errors)) == (is_refused,) * 3
+    assert len(shared.records(topic)) == (0 if is_refused else 3)
+    assert produce_aged([age_days], "--allow-expired") == (0, "")
+    assert produce_aged([age_days], "--timestamp=now") == (0, "")
 
 
-def test_produce_sends_old_records_if_it_may_not_read_the_retention(kafka, tmp_path, capfd):
-    kafka.faults.add(api="DescribeConfigs", error="TOPIC_AUTHORIZATION_FAILED")
-    for age_days in (1, 8):
-        path = write(tmp_path, {"value": "v", "timestamp": now_ms() - age_days * DAY_MS})
-        assert main(["produce", "t", "--json", "--file", path, "--bootstrap", kafka.bootstrap]) == 0
-        assert ("retention cannot be read" in capfd.readouterr().err) == (age_days == 8)
+def test_produce_warns_once_of_records_that_have_little_time_left(shared, tmp_path, produce_aged):
+    shared.create_topics([tmp_path.name])
+    status, errors = produce_aged([6.5, 6.6])
+    assert (status, errors.count("may be deleted soon")) == (0, 1)
+
+
+def test_a_topic_that_produce_creates_keeps_old_records(
+    shared, tmp_path, produce_aged, monkeypatch
+):
+    monkeypatch.setattr("kbroker.cli.shared.streams.line_input.READ_BYTES", 50)
+    assert produce_aged([30, 1, 60])[0] == 0
+    assert int(shared.configs.get(topic=tmp_path.name)["retention.ms"]) // DAY_MS == 67
+
+
+@pytest.mark.parametrize("api", ["DescribeConfigs", "IncrementalAlterConfigs"])
+def test_old_records_are_refused_if_produce_may_not_read_or_raise_the_retention(
+    shared, tmp_path, produce_aged, api
+):
+    with shared.faults.add(api=api, error="TOPIC_AUTHORIZATION_FAILED"):
+        status, errors = produce_aged([8])
+        assert (status, "--allow-expired" in errors) == (1, True)
+        assert produce_aged([1]) == (0, "")
+    assert len(shared.records(tmp_path.name)) == 1
+
+
+def test_the_advice_for_a_missing_value_names_the_option(produce, shared):
+    assert "add --missing-value tombstone" in produce(SPARK)[1]
+    assert produce(SPARK, "--missing-value=tombstone") == (0, "")
+    assert shared.records("t")[-1].value is None
 
 
 def test_the_advice_for_an_ambiguous_export_names_its_form(tmp_path, produce, shared):
@@ -480,7 +530,7 @@ def test_a_record_of_kafka_ui_goes_to_the_topic_above_it(tmp_path):
 
 
 def test_an_exported_record_may_have_no_timestamp(tmp_path):
-    assert seeded(tmp_path, RPK | {"timestamp": -1})[0].timestamp_ms is None
+    assert seeded(tmp_path, RPK | {"timestamp": -1, "value": "v"})[0].timestamp_ms is None
 
 
 @pytest.mark.parametrize("bare", [("k", "v"), {"base64": "AA==", "key": "k"}, {"payload": "v"}])

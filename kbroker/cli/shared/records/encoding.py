@@ -25,6 +25,7 @@ from kbroker.client.record_json.forms import (
     json_parts,
     without_schema,
 )
+from kbroker.client.records.schema_ids import may_be_number
 from kbroker.common.inputs import UserError
 from kbroker.services.registry import SCHEMAS_TOPIC
 
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
     from typing import IO
 
     from kbroker.client.cluster import Cluster
+    from kbroker.client.record_json.forms import JsonPart
     from kbroker.client.record_json.notes import Notes
     from kbroker.services.registry.choosing import Chooser
     from kbroker.services.registry.encoding import Find
@@ -115,20 +117,23 @@ class Encoder:
         parts = record.unencoded
         if all(each.form is Form.NAMED for each in parts):
             return record
-        # Copying bytes needs no registry, so it must go on if the check cannot be made.
-        is_copy = all(
-            p.form is Form.TEXT or (p.form.is_bytes and not p.schema.subject) for p in parts
-        )
+        # Text and binary numbers need no registry, so they go on if the check cannot be made.
+        is_copy = all(each.form is Form.TEXT or _is_number(each) for each in parts)
         if not (is_copy and self._has_failed):
             from kbroker.harness.control.errors import InvalidArgument
 
             try:
                 return self._connect()[0].choose(record)
             except UserError as error:
-                if not is_copy or isinstance(error, InvalidArgument):
+                if isinstance(error, InvalidArgument):
+                    raise
+                if not is_copy:
+                    if all(each.form.is_bytes for each in parts):
+                        hint = "To keep the schema ids without a check, add --keep-schema-ids."
+                        raise UserError(f"{error} {hint}") from error
                     raise
                 self._has_failed = True
-                self._notes.add("registry", f"{error} Schema ids are kept without a check.")
+                self._notes.add("registry", f"{error} Records are stored without a check.")
         return reduce(without_schema, parts, record)
 
     def encode(self, record: GivenRecord) -> GivenRecord:
@@ -160,11 +165,10 @@ class Encoder:
                     f"the {part.name} with it, add --registry-url URL."
                 )
                 if part.form is Form.TEXT:
-                    self._notes.add(subject, f"{problem} It is stored as text.")
-                elif part.form is Form.SHOWN:
-                    raise UserError(problem)
-                else:
-                    raise UserError(f"{problem} To store plain JSON, give it as a string.")
+                    problem += " To store it as text, add --exported-by kbroker."
+                elif part.form is Form.JSON:
+                    problem += " To store plain JSON, give it as a string."
+                raise UserError(problem)
 
     async def _read_subjects(self, cluster: Cluster) -> set[str]:
         """Return those of the topic's subjects that the topic `_schemas` has."""
@@ -236,6 +240,12 @@ class Held:
 def advise_option(topic: str, name: str, value: object) -> str:
     option = f"--{name.replace('_', '-')}"
     return f"add {option}" if value is True else f"add {option} {value}"
+
+
+def _is_number(part: JsonPart) -> bool:
+    """Return True for exported bytes that may only begin like a schema id."""
+    is_copy = part.form is Form.FRAMED and not part.schema.subject
+    return is_copy and isinstance(part.content, bytes) and may_be_number(part.content)
 
 
 def _failure(error: OSError) -> UserError:

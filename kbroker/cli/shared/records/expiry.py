@@ -1,4 +1,8 @@
-"""Warns if `produce` sends a record that the topic's retention will soon delete."""
+"""Keeps `produce` from sending a record that the topic's retention would delete at once.
+
+A topic that the command has created gets a longer retention, as a seed's does. In any other topic,
+a record that is past the retention is refused, and one that is close to it causes a warning.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +14,7 @@ import trio
 from kbroker.cli.shared.streams.output import printable
 from kbroker.cli.shared.times import now_ms, time_text
 from kbroker.client.errors import ClientError
+from kbroker.common.inputs import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -19,38 +24,69 @@ if TYPE_CHECKING:
 
 DESCRIBE_S: Final = 5.0
 DEFAULT_RETENTION_MS: Final = 7 * 86_400_000  # Kafka's, assumed if the topic's cannot be read
+_FIX: Final = "To keep it, raise the retention or add --timestamp now."
 
 
-class ExpiryWarning:
-    """Reads the topic's retention when the first timestamp of the past comes, and warns once."""
+class Expiry:
+    """Reads the topic's retention when the first timestamp of the past comes."""
 
-    def __init__(self, cluster: Cluster, topic: str) -> None:
+    def __init__(self, cluster: Cluster, topic: str, *, is_new: bool, is_allowed: bool) -> None:
         self._cluster = cluster
         self._topic = topic
-        self._retention_ms: int | None = None
+        self._may_extend = is_new
+        self._is_done = is_allowed
+        self._retention_ms: int | None = None  # before it is extended
+        self._extension_ms = 0
         self._reason = ""
-        self._is_done = False
+        self._has_warned = False
 
     async def check(self, records: Iterable[GivenRecord]) -> None:
+        """Prepare the topic for these records. Raises UserError."""
         if self._is_done:
             return
         now = now_ms()
         times = (each.timestamp_ms for each in records if each.timestamp_ms is not None)
-        if (oldest_ms := min(times, default=now)) >= now:
+        if (age_ms := now - min(times, default=now)) <= 0:
             return
         from kbroker.client.admin.retention import expires_soon  # most inputs have no timestamps
 
         if self._retention_ms is None:
             await self._read_retention()
-        if self._retention_ms is None:
+        if (retention_ms := self._retention_ms) is None:
             self._is_done = True
-        elif expires_soon(now - oldest_ms, self._retention_ms):
-            self._is_done = True
-            warning = (
-                f"A record with the timestamp {time_text(oldest_ms)} may be deleted soon: "
-                f"{self._reason} To keep it, raise the retention or add --timestamp now."
+            return
+        if not expires_soon(age_ms - self._extension_ms, retention_ms):
+            return
+        if self._may_extend and await self._extend(retention_ms, age_ms):
+            return
+        record = f"A record with the timestamp {time_text(now - age_ms)}"
+        if age_ms - self._extension_ms >= retention_ms:
+            raise UserError(
+                f"{record} would be deleted: {self._reason} {_FIX} To send it anyway, add "
+                "--allow-expired."
             )
-            print(printable(warning), file=sys.stderr)
+        if not self._has_warned:
+            self._has_warned = True
+            print(
+                printable(f"{record} may be deleted soon: {self._reason} {_FIX}"), file=sys.stderr
+            )
+
+    async def _extend(self, retention_ms: int, age_ms: int) -> bool:
+        """Let a record of this age stay as long as a new one. Return False if that is refused."""
+        from kbroker.client.admin.retention import set_retention
+
+        try:
+            await set_retention(self._cluster, self._topic, retention_ms + age_ms)
+        except ClientError as error:
+            self._may_extend = False
+            self._reason += f" {error}"
+            return False
+        if not self._extension_ms:
+            print(
+                f"The retention.ms of {self._topic!r} is raised for old records.", file=sys.stderr
+            )
+        self._extension_ms = age_ms
+        return True
 
     async def _read_retention(self) -> None:
         from kbroker.client.admin.retention import retention_by_timestamp
@@ -66,5 +102,5 @@ class ExpiryWarning:
                     self._retention_ms = int(retention.value or 0)
                     self._reason = f"topic {self._topic!r} has retention.ms={retention.value}."
                 return
-        self._retention_ms = DEFAULT_RETENTION_MS
+        self._retention_ms, self._may_extend = DEFAULT_RETENTION_MS, False
         self._reason = f"the default is 7 days, and the topic's retention cannot be read. {problem}"

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.inputs import UserError
 
 from . import commands, kafka_ui, redpanda_console
-from .source import ENCODINGS, PARTS, TOOL_FIELD, Fields, Source, Tool
+from .source import ENCODINGS, MISSING_VALUES, PARTS, TOOL_FIELD, Fields, Source, Tool
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -34,6 +34,8 @@ _COMMON_FIELDS: Final = frozenset(("topic", "partition", "timestamp", "headers",
 FORM_FIELDS: Final = {
     TOOL_FIELD: tuple(each.value for each in _READERS if each is not Tool.UNKNOWN),
     **{f"{part}_encoding": ENCODINGS for part in PARTS},
+    "missing_value": tuple(MISSING_VALUES),
+    "large_numbers": ("keep",),
 }
 
 
@@ -51,7 +53,7 @@ def convert(
         return source.with_bytes(fields) if named else fields
     record = _READERS[tool](fields, source)
     if TOOL_FIELD not in named and not _prints_objects(tool, fields):
-        source.note_objects(defaults, record, Tool.KBROKER if tool is Tool.UNKNOWN else tool)
+        source.check_objects(defaults, record, Tool.KBROKER if tool is Tool.UNKNOWN else tool)
     return {TOOL_FIELD: tool} | record
 
 

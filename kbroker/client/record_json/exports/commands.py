@@ -5,16 +5,16 @@ topic/consume.go.
 
 Their limits:
 
-- rpk: binary data is refused, as is an export without values. An empty key becomes null. A missing
-  value becomes a tombstone and a null header becomes empty, each with a warning.
+- rpk: binary data is refused, as is an export without values. An empty key becomes null, and a null
+  header becomes empty, with a warning.
 - kafkactl: a key or value that could be base64 is refused until the user names its encoding; such a
   header stays text, with a warning. Repeated headers are lost, and null ones become empty. With its
   fields in another order, a record is read as kafka-ui's, and base64 causes only a warning.
-- kaf: binary data is refused. An empty key becomes null. A tombstone becomes an empty value, with a
-  warning. `--output json` also rewrites JSON.
-- Other tools: strings are stored as text. One that could be base64 or hex, or has U+FFFD, causes a
-  warning, as does an object. Spark and others leave out nulls, so a missing value becomes a
-  tombstone with a warning, unless an unknown field may hold the value.
+- kaf: binary data is refused. An empty key becomes null. `--output json` also rewrites JSON.
+- Other tools: strings are stored as text. One that could be base64 or hex causes a warning, as does
+  an object. One that has U+FFFD, or is probably base64, is refused.
+
+A missing value, or an empty one from kaf, is refused until the user says whether it is a tombstone.
 """
 
 from __future__ import annotations
@@ -28,10 +28,8 @@ from .source import (
     NOT_UTF_8,
     PARTS,
     TOOL_FIELD,
-    Tool,
     is_base64,
     is_in_order,
-    replaced_in,
     texts_in,
 )
 
@@ -97,7 +95,7 @@ def from_kcat(fields: Fields, source: Source) -> Fields:
     else:
         record = source.with_intact_bytes(record, "a program such as jq", only_binary=True)
     if fields.keys().isdisjoint(("ts", "tstype")) and TOOL_FIELD not in source.named:
-        source.note_encoded(record)  # other tools also call the value a payload
+        source.check_encoded(record)  # other tools also call the value a payload
     headers = [(name, _kcat_bytes(value)) for name, value in record["headers"]]
     return record | {p: _kcat_bytes(record[p]) for p in PARTS if p in record} | {"headers": headers}
 
@@ -107,19 +105,18 @@ def from_kaf(fields: Fields, source: Source) -> Fields:
     if record.get("key") == "":
         record["key"] = None
     if record.get("value") == "":
-        source.note(
-            "kaf value",
-            "the value is empty. kaf prints a tombstone in the same way: for that, replace "
-            '"" with null.',
-        )
+        record["value"] = source.missing_value()
     if is_parsed := "topic" not in fields:
         source.note(
             "kaf",
             "kaf's --output json rewrites keys and values that are JSON: it sorts fields and "
-            "rounds numbers. --output json-each-row keeps them.",
+            "drops spaces. --output json-each-row keeps them.",
         )
     for part in PARTS:
         content = record.get(part)
+        if is_parsed and not isinstance(content, str):
+            as_json = json_bytes(content, f"{source.where}: the {part}").decode()
+            source.check_numbers(as_json, part, "kaf", "Use --output json-each-row.")
         # An object that kaf has parsed is the record's own JSON, even if it has our form of bytes.
         is_like_bytes = is_parsed and isinstance(content, dict) and content.keys() == {"base64"}
         if is_like_bytes or not isinstance(content, str | dict | list | None):
@@ -145,7 +142,7 @@ def from_kafkactl(fields: Fields, source: Source) -> Fields:
                 f"alike. For text, {source.advise(name, 'text')}. The other encodings are base64, "
                 f"hex, and auto, if only binary {part}s are in base64 as by kafkactl's default."
             )
-    source.note_encoded(record)
+    source.check_encoded(record)
     return record
 
 
@@ -156,26 +153,20 @@ def from_rpk(fields: Fields, source: Source) -> Fields:
     tool = "rpk" if is_certain else "the tool that exported it"
     record = source.with_intact_bytes(source.with_nulls(with_schema_ids(fields)), tool)
     if not is_certain:
-        source.note_encoded(record)
+        source.check_encoded(record)
     source.note_empty_header(record, "rpk")
     return record
 
 
 def from_unknown_tool(fields: Fields, source: Source) -> Fields:
-    """Take the fields that are ours, and warn of strings that may not be the record's text."""
-    record = source.with_bytes(with_schema_ids(fields))
+    """Take the fields that are ours, and check for strings that may not be the record's text."""
+    record = source.with_intact_bytes(with_schema_ids(fields), "the tool that exported it")
     has_no_other_value = fields.keys() <= {*_RPK_ORDER} or not fields.keys().isdisjoint(
         _OMITS_NULLS
     )
     if "value" in fields or has_no_other_value:
         record = source.with_nulls(record)
-    source.note_encoded(record)
-    for name in replaced_in(record):
-        source.note(
-            "replaced",
-            f"U+FFFD in the {name} is stored, but may stand for bytes that the export has lost. "
-            f"If the record has this character, {source.advise(TOOL_FIELD, Tool.KBROKER.value)}.",
-        )
+    source.check_encoded(record)
     return record
 
 

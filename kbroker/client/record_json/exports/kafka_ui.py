@@ -72,7 +72,7 @@ def from_kafka_ui(fields: Fields, source: Source) -> Fields:
         "such as Int64 or Hex, and with binary or repeated headers. For such records, use kcat -J.",
     )
     if TOOL_FIELD not in source.named and not _is_unlike_kafkactl(fields):
-        source.note_encoded(record)
+        source.check_encoded(record)
     return record | {TOOL_FIELD: Tool.KAFKA_UI_FILE}
 
 
@@ -93,7 +93,9 @@ def _event_type(fields: Fields) -> object:
 
 def _from_api(fields: Fields, source: Source) -> Fields:
     record = {name: value for name, value in fields.items() if name not in _API_FIELDS}
-    if "content" in fields or fields.get("valueSize"):  # a value with a size is no tombstone
+    # A value with a size is no tombstone. One without is, if the export has sizes.
+    size = fields.get("valueSize")
+    if "content" in fields or size or (size is None and "headersSize" in fields):
         record.setdefault("value", fields.get("content"))
     record = source.with_nulls(record)
     for part in PARTS:

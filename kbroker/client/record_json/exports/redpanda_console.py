@@ -17,7 +17,6 @@ from __future__ import annotations
 import json
 import re
 from contextlib import suppress
-from decimal import Decimal
 from typing import TYPE_CHECKING, Final, TypeGuard
 
 from kbroker.client.record_json.text import json_bytes
@@ -37,8 +36,8 @@ _WRAPPER_FIELDS: Final = frozenset(
 _UNUSED_FIELDS: Final = ("compression", "isTransactional", "keyJson", "valueJson")
 _TEXT_ENCODINGS: Final = ("json", "text", "utf8WithControlChars")
 _RAW_DATA: Final = 'Save it with "Include raw data".'
-_EXACT_MAX: Final = 2**53 - 1  # of the whole numbers of JavaScript
-_STRING_OR_NUMBER: Final = re.compile(r'"(?:[^"\\]|\\.)*+"|([0-9][-+.0-9E]*)')
+_CONSOLE: Final = "Redpanda Console"
+_QUOTED_NUMBER: Final = re.compile(r'"(-?[0-9]{16,})"(?!:)')
 
 
 def is_from_redpanda_console(fields: Fields) -> bool:
@@ -70,13 +69,13 @@ def from_redpanda_console(fields: Fields, source: Source) -> Fields:
         if is_decoded and not wrapper.get("rawPayload"):
             record[part] = json_bytes(wrapper["payload"], f"{source.where}: the {part}")
             record[f"{part}_schema_id"] = wrapper["schemaId"]
-            _check_numbers(record[part].decode(), part, source)
+            source.check_numbers(record[part].decode(), part, _CONSOLE, _RAW_DATA)
         else:
             record[part] = _unwrapped(wrapper, part, source)
     if isinstance(headers := record.get("headers"), list):
         record["headers"] = _headers(headers, source)
-        source.note_empty_header(record, "Redpanda Console")
-    return source.with_intact_bytes(record, "Redpanda Console")
+        source.note_empty_header(record, _CONSOLE)
+    return source.with_intact_bytes(record, _CONSOLE)
 
 
 def _is_wrapper(content: object) -> TypeGuard[Fields]:
@@ -135,7 +134,7 @@ def _unwrapped(wrapper: Fields, part: str, source: Source, unquoted: str | None 
     if encoding == "utf8WithControlChars" and is_base64(payload):  # which has no such characters
         return {"base64": payload}
     as_json = json_bytes(payload, f"{source.where}: the {part}").decode()
-    _check_numbers(as_json, part, source)
+    source.check_numbers(as_json, part, _CONSOLE, _RAW_DATA)
     # The texts that the console may have changed into this payload, the most likely first.
     readings = [each for each in (unquoted, payload, as_json) if isinstance(each, str)]
     text = next((each for each in readings if len(each.encode(errors="replace")) == size), None)
@@ -157,26 +156,18 @@ def _check_unconfirmed(wrapper: Fields, text: str, part: str, source: Source) ->
             f"the {part} had {wrapper['size']!r:.60} bytes, which its text does not have. {fix} If "
             'you have edited it, remove "size".'
         )
+    size, quoted = wrapper.get("size"), _QUOTED_NUMBER.search(text)
+    if quoted and type(size) is int and size < len(text.encode(errors="replace")):
+        source.refuse_number(
+            f"{_CONSOLE} has probably put the number {quoted[1][:40]} in the {part} in quotes. "
+            f"{_RAW_DATA}"
+        )
     if part != "header" and text:
         source.note(
             "console text",
             f"the {part} may differ from the record's. Redpanda Console drops the spaces of JSON "
             f"and the quotes around a string, and changes long numbers. {_RAW_DATA}",
         )
-
-
-def _check_numbers(as_json: str, part: str, source: Source) -> None:
-    """Warn of a number that JavaScript rounds. Raises UserError if that is the whole value."""
-    for number in _STRING_OR_NUMBER.findall(as_json):
-        # A number with more digits than a float prints has not passed through one.
-        if number and Decimal(number) == Decimal(repr(float(number))) > _EXACT_MAX:
-            sentence = (
-                f"Redpanda Console has probably rounded the number {number[:40]} in the {part}. "
-                f"{_RAW_DATA}"
-            )
-            if part == "value" and number == as_json.removeprefix("-"):
-                raise source.refusal(f"{sentence} If the number is right, put it in quotes.")
-            source.note(f"rounded {part}", sentence)
 
 
 def _check_empty(wrapper: Fields, part: str, source: Source) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from base64 import b64decode, b64encode
 from contextlib import suppress
+from decimal import Decimal
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
@@ -21,6 +22,7 @@ Fields: TypeAlias = dict[str, Any]
 PARTS: Final = ("key", "value")
 TOOL_FIELD: Final = "exported_by"
 ENCODINGS: Final = ("text", "base64", "hex", "auto")
+MISSING_VALUES: Final = {"tombstone": None, "empty": ""}
 EXACT_TOOLS: Final = "Export it with kcat -J or kbroker consume --json."
 NOT_UTF_8: Final = re.compile("[\udc80-\udcff]")  # bytes, as surrogate escapes
 _REPLACEMENT: Final = "\ufffd"
@@ -28,6 +30,8 @@ _BINARY: Final = re.compile(b"[\0-\x08\x0e-\x1a]")
 _HEX: Final = re.compile("(?:[0-9a-f]{2})++|(?:[0-9A-F]{2})++")
 _NUMBER: Final = re.compile("[1-9][0-9]*")
 _VARINT: Final = re.compile(b"[\x80-\xff]{0,9}[\0-\x7f]")
+_EXACT_MAX: Final = 2**53 - 1  # of the whole numbers that a double can tell apart
+_STRING_OR_NUMBER: Final = re.compile(r'"(?:[^"\\]|\\.)*+"|([0-9][-+.0-9E]*)')
 _DEPTH_MAX: Final = 32  # of Protobuf messages
 
 
@@ -90,22 +94,43 @@ class Source(NamedTuple):
         return record
 
     def with_nulls(self, record: Fields) -> Fields:
-        """Fill in a value or a header's value that is left out, and warn. Raises UserError."""
+        """Fill in a value or a header's value that is left out. Raises UserError."""
         size = record.get("value_size")
         if type(size) is int and size > 0 and record.get("value") in (None, ""):
             raise self.refusal(
                 "the export has only the size of the value. Run rpk without --meta-only."
             )
         if "value" not in record:
-            self.note(
-                "no value",
-                "there is no value, so it becomes a tombstone. If the export has left out an "
-                'empty value, as older releases of rpk do, add "value": "".',
-            )
-        record = {"value": None, **record}
+            record = record | {"value": self.missing_value()}
         if isinstance(headers := record.get("headers"), list):
-            record["headers"] = [self._with_null(each) for each in headers]
+            record = record | {"headers": [self._with_null(each) for each in headers]}
         return record
+
+    def missing_value(self) -> str | None:
+        """Return what the user has said that a missing value is. Raises UserError otherwise."""
+        if (meaning := self.named.get("missing_value")) is None:
+            raise self.refusal(
+                "the record may be a tombstone or an empty value, which some tools export alike. "
+                f"For a tombstone, {self.advise('missing_value', 'tombstone')}. "
+                f"Otherwise, {self.advise('missing_value', 'empty')}."
+            )
+        return MISSING_VALUES[meaning]
+
+    def check_numbers(self, as_json: str, part: str, tool: str, fix: str) -> None:
+        """Refuse a number that `tool` has probably rounded, by parsing it as a double."""
+        for number in filter(None, _STRING_OR_NUMBER.findall(as_json)):
+            # A number with more digits than a float prints has not passed through one. One such as
+            # 6.02E+23 was a float before.
+            is_long = len(number.partition("E")[0].replace(".", "")) > 15
+            if is_long and Decimal(number) == Decimal(repr(float(number))) > _EXACT_MAX:
+                self.refuse_number(
+                    f"{tool} has probably rounded the number {number[:40]} in the {part}. {fix}"
+                )
+
+    def refuse_number(self, problem: str) -> None:
+        """Raise UserError, unless the user has said that large numbers are right."""
+        if "large_numbers" not in self.named:
+            raise self.refusal(f"{problem} If it is right, {self.advise('large_numbers', 'keep')}.")
 
     def _with_null(self, header: object) -> object:
         match header:
@@ -122,13 +147,19 @@ class Source(NamedTuple):
                 '"value" null.',
             )
 
-    def note_encoded(self, record: Fields) -> None:
-        """Warn of a string that is stored as text, but has the form of base64 or hex."""
+    def check_encoded(self, record: Fields) -> None:
+        """Warn of text that has the form of base64 or hex. Refuse it if that is hardly chance."""
         for part in PARTS:
             if not isinstance(text := record.get(part), str) or _NUMBER.fullmatch(text):
                 continue  # many keys are numbers
             if found := "hex" if _HEX.fullmatch(text) else "base64" if is_base64(text) else None:
                 name = f"{part}_encoding"
+                # Padding, or the beginning of a JSON object or of a schema id.
+                if text.endswith("=") or (found == "base64" and text.startswith(("eyJ", "AAAAA"))):
+                    raise self.refusal(
+                        f"the {part} {text[:40]!r} is probably base64. To decode it, "
+                        f"{self.advise(name, found)}. Otherwise, {self.advise(name, 'text')}."
+                    )
                 self.note(
                     name,
                     f"the {part} {text[:40]!r} is stored as text. If it is {found}, "
@@ -142,12 +173,18 @@ class Source(NamedTuple):
                     'base64, write {"base64": "..."}.',
                 )
 
-    def note_objects(self, defaults: Mapping[str, object], record: Fields, tool: Tool) -> None:
+    def check_objects(self, defaults: Mapping[str, object], record: Fields, tool: Tool) -> None:
         """Warn of a key or value that is an object or array, unless a named schema checks it."""
         for part in PARTS:
             content = record.get(part)
             if not isinstance(content, dict | list) or list(content) == ["base64"]:
                 continue
+            match content:
+                case {"type": "Buffer", "data": list(), **rest} if not rest:
+                    raise self.refusal(
+                        f'the {part} is a Buffer of Node.js. Replace it with {{"base64": "..."}}. '
+                        f"To store this JSON, {self.advise(TOOL_FIELD, tool.value)}."
+                    )
             schema_fields = (f"{part}_subject", f"{part}_schema_id")
             if not any(record.get(n) or defaults.get(n) for n in schema_fields):
                 self.note(

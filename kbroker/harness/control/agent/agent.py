@@ -34,7 +34,7 @@ from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST
 from kbroker.harness.control.targets import Filter
 from kbroker.storage.errors import StorageError
 
-from . import ageing, expiry
+from . import ageing, expiry, seed_notes
 from .appending import append_batches
 from .authentication import AuthenticationFaults
 from .disk import ControlledDisk
@@ -54,7 +54,15 @@ if TYPE_CHECKING:
     from kbroker.broker.node.settings import BrokerSettings
     from kbroker.common.clock import Clock
     from kbroker.common.network.transport import Network, Stream
-    from kbroker.harness.control.calls import AgentStatus, Assigned, Files, HubMethod, Observed, P
+    from kbroker.harness.control.calls import (
+        AgentStatus,
+        Assigned,
+        Files,
+        HubMethod,
+        Observed,
+        P,
+        SeedNotes,
+    )
     from kbroker.harness.control.journal import Dropped, PackedEntry
     from kbroker.harness.control.link import Call
     from kbroker.harness.control.messages import Fields
@@ -147,6 +155,7 @@ class Agent(Calls):
             self._tap.around = Interceptor(self._observer, self._tap.journal).around
         self._state: Fields = {"version": -1}
         self._log_dirs: list[str] = []
+        self._metadata_dir = ""
         self._other_brokers: set[int] = set()  # as last seen
         self._is_new = False
         self._formatted: Files | None = None  # the data before the first run wrote anything
@@ -217,6 +226,7 @@ class Agent(Calls):
             paths = log_paths(self._settings.config, path)
             assert paths is not None
         self._log_dirs = list(dict.fromkeys([*paths.directories, paths.metadata]))
+        self._metadata_dir = paths.metadata
         return paths, is_own
 
     @property
@@ -410,6 +420,14 @@ class Agent(Calls):
 
     async def formatted(self) -> Files | None:
         return self._formatted
+
+    async def read_seed_notes(self) -> SeedNotes | None:
+        if self._disk.is_temporary:
+            return None
+        return await trio.to_thread.run_sync(seed_notes.read, self._disk, self._metadata_dir)
+
+    async def write_seed_notes(self, *, notes: SeedNotes) -> None:
+        await trio.to_thread.run_sync(seed_notes.write, self._disk, self._metadata_dir, notes)
 
     async def read_files(self, *, bytes_max: int) -> Files:
         try:

@@ -6,6 +6,7 @@ from datetime import timedelta
 
 import pytest
 
+from kbroker.cli import main
 from kbroker.testing import BrokerFailed, broker
 
 DAY_MS = 86_400_000
@@ -49,19 +50,23 @@ def test_old_records_stay_as_long_as_new_ones(tmp_path):
             kafka.reset()
 
 
-@pytest.mark.parametrize(
-    "options",
-    [
-        {"topics": ["old:1:retention.ms=604800000"]},
-        {"settings": {"log.retention.hours": 168}},
-        {"settings": {"log.retention.minutes": 60}},
-    ],
-)
-def test_the_users_own_retention_is_kept_with_a_warning(tmp_path, caplog, options):
-    with broker(seed=write_seed(tmp_path, aged("old", 8)), **options) as kafka:
+def test_old_records_stay_if_only_the_broker_has_a_retention(tmp_path):
+    seed = write_seed(tmp_path, aged("old", 8))
+    with broker(seed=seed, settings={"log.retention.hours": 168}) as kafka:
+        kafka.clock.advance(1)
+        assert counts(kafka, "old") == [1]
+
+
+def test_a_record_that_its_topics_own_retention_deletes_is_refused_unless_allowed(tmp_path):
+    line = {"topic": "old", "configs": {"retention.ms": 7 * DAY_MS}}
+    with (
+        pytest.raises(BrokerFailed, match='"allow_expired": true'),
+        broker(seed=write_seed(tmp_path, line, aged("old", 8))),
+    ):
+        pass
+    with broker(seed=write_seed(tmp_path, line | {"allow_expired": True}, aged("old", 8))) as kafka:
         kafka.clock.advance(1)
         assert counts(kafka, "old") == [0]
-    assert "give the topic the config retention.ms=-1" in caplog.text
 
 
 def test_a_topic_that_keeps_its_records_for_good_causes_no_warning(tmp_path, caplog):
@@ -80,42 +85,65 @@ def test_a_restart_warns_of_a_topic_whose_records_have_expired(tmp_path, caplog)
     assert "topic 'kept' have expired" not in caplog.text
 
 
-def test_a_restart_names_the_topics_whose_records_are_not_written(tmp_path, caplog):
-    for topics in ("ab", "abc"):
-        assert "not written" not in caplog.text
-        seed = write_seed(tmp_path, *({"topic": each, "value": topics} for each in topics))
-        with broker(seed=seed, settings={"log.dirs": tmp_path / "data"}) as kafka:
-            values = [each.value for topic in topics for each in kafka.records(topic)]
-    assert values == [b"ab", b"ab", b"abc"]
-    (line,) = (each for each in caplog.messages if "not written" in each)
-    facts = "(offsets used: 1, in the seed: 1)"
-    assert f"already have records: a {facts}, b {facts}. " in line
+def restart(tmp_path, *lines):
+    """Start on the same data, and return the values of the topic t."""
+    seed, settings = write_seed(tmp_path, *lines), {"log.dirs": tmp_path / "data"}
+    with broker(seed=seed, settings=settings, in_process=True) as kafka:
+        return b"".join(each.value for each in kafka.records("t"))
+
+
+def values(letters, topic="t"):
+    return [{"topic": topic, "value": each} for each in letters]
+
+
+@pytest.mark.parametrize("edited", ["ax", "a", "ba", "abc"])
+def test_a_restart_with_edited_records_is_refused_and_writes_nothing(tmp_path, caplog, edited):
+    restart(tmp_path, *values("ab"))
+    with pytest.raises(BrokerFailed, match="Topic 't' has other records than the seed"):
+        restart(tmp_path, *values("x", "new"), *values(edited))
+    assert restart(tmp_path, *values("y", "new"), *values("ab")) == b"ab"
+    assert not [each for each in caplog.records if each.name == "kbroker.seed"]
+
+
+def test_edited_records_are_written_once_their_topic_is_deleted(tmp_path):
+    restart(tmp_path, *values("ab"))
+    with broker(settings={"log.dirs": tmp_path / "data"}, in_process=True) as kafka:
+        assert main(["topics", "delete", "t", "--bootstrap", kafka.bootstrap]) == 0
+    assert restart(tmp_path, *values("x")) == b"x"
+
+
+def test_a_topic_that_was_filled_without_this_seed_must_have_its_records(tmp_path):
+    with broker(settings={"log.dirs": tmp_path / "data"}, in_process=True) as kafka:
+        kafka.produce("t", ["a", "-", "b"])
+    with pytest.raises(BrokerFailed, match="Topic 't' has other records than the seed"):
+        restart(tmp_path, *values("ax"))
+    assert restart(tmp_path, *values("ab")) == b"a-b"
 
 
 TOO_LARGE = {"value": "v" * 2000}
 
 
 @pytest.mark.parametrize(
-    ("first", "last", "amounts"),
+    ("first", "last"),
     [
-        ({"transaction": "commit", "records": [{"value": "v"}]}, TOO_LARGE, "2 of the 3"),
-        ({"gap": 5}, {"transaction": "commit", "records": [TOO_LARGE]}, "6 of the 7"),
-        ({"batch": [{"value": "v"}], "skipped": 3, "removed_last": 2}, TOO_LARGE, "6 of the 7"),
+        ({"transaction": "commit", "records": [{"value": "v"}]}, TOO_LARGE),
+        ({"gap": 5}, {"transaction": "commit", "records": [TOO_LARGE]}),
+        ({"batch": [{"value": "v"}], "skipped": 3, "removed_last": 2}, TOO_LARGE),
     ],
 )
-def test_the_start_after_a_failed_seed_says_that_it_is_incomplete(
-    tmp_path, caplog, first, last, amounts
-):
+@pytest.mark.parametrize("is_noted", [True, False])
+def test_the_start_after_a_failed_seed_is_refused(tmp_path, first, last, is_noted):
     lines = [{"topic": "whole"} | first, {"topic": "t", "configs": {"max.message.bytes": 1000}}]
-    seed = write_seed(tmp_path, *lines, {"topic": "t"} | first, {"topic": "t"} | last)
-    options = {"seed": seed, "settings": {"log.dirs": tmp_path / "data"}, "in_process": True}
-    with pytest.raises(BrokerFailed), broker(**options):
-        pass
-    with broker(**options):
-        pass
-    (line,) = (each for each in caplog.messages if "incomplete" in each)
-    assert line.startswith(f"The seed is incomplete: topic 't' has only {amounts} offsets")
-    assert "already have records: whole (offsets used: " in caplog.text
+    lines += {"topic": "t"} | first, {"topic": "t"} | last
+    with pytest.raises(BrokerFailed):
+        restart(tmp_path, *lines)
+    if is_noted:  # the records of clients do not make up for the seed's
+        with broker(settings={"log.dirs": tmp_path / "data"}, in_process=True) as kafka:
+            kafka.produce("t", ["v"] * 9)
+    else:  # as on the data of an earlier release
+        (tmp_path / "data" / "kbroker.seed").unlink()
+    with pytest.raises(BrokerFailed, match="Topic 't' has only a part of the seed's records"):
+        restart(tmp_path, *lines)
 
 
 @pytest.mark.parametrize(

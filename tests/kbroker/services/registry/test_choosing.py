@@ -129,12 +129,22 @@ def test_doubtful_bytes_are_kept_with_one_warning(last, caplog, schemas, value, 
     assert warning in message
 
 
-@pytest.mark.parametrize("old_id", [1, 9])
-def test_protobuf_with_fields_that_its_new_schema_lacks_causes_a_warning(last, caplog, old_id):
-    line = exported(framed(old_id, b"\0\x12\3abc"))
-    assert last(PROTO, line, line).value == framed(1, b"\0\x12\3abc")
+UNKNOWN_FIELD = b"\0\x12\3abc"
+
+
+def test_protobuf_with_fields_that_its_schema_lacks_keeps_its_id_with_a_warning(last, caplog):
+    line = exported(framed(1, UNKNOWN_FIELD))
+    assert last(PROTO, line, line).value == framed(1, UNKNOWN_FIELD)
     (message,) = caplog.messages
     assert "version 1 of subject 't-value', which seems to lack some of its fields" in message
+
+
+def test_protobuf_gets_the_id_of_a_schema_that_lacks_its_fields_only_if_that_is_named(last):
+    line = exported(framed(9, UNKNOWN_FIELD))
+    with pytest.raises(UserError, match='"value_subject": "t-value"'):
+        last(PROTO, line)
+    named = {"topic": "t", "value_subject": "t-value"}
+    assert last(PROTO, named, line).value == framed(1, UNKNOWN_FIELD)
 
 
 def test_the_order_of_protobuf_fields_causes_no_warning(last, caplog):
@@ -186,7 +196,7 @@ def test_json_that_another_tool_has_decoded_is_encoded_again(last, fields):
     assert last(PAYMENT, ORDER, {"topic": "t"}, fields).value == framed(2)
 
 
-def test_json_from_rpk_stays_text_with_a_warning_if_its_topic_has_a_subject(last, caplog):
+def test_json_from_rpk_is_refused_until_its_form_is_named_if_its_topic_has_a_subject(last):
     line = {
         "topic": "t",
         "value": json.dumps({"id": 7}),
@@ -194,6 +204,7 @@ def test_json_from_rpk_stays_text_with_a_warning_if_its_topic_has_a_subject(last
         "partition": 0,
         "offset": 0,
     }
-    assert last(ORDER, line).value == b'{"id": 7}'
-    assert '"value_subject": "t-value"' in caplog.text
+    with pytest.raises(UserError, match=r'"value_subject": "t-value".*"exported_by": "kbroker"'):
+        last(ORDER, line)
+    assert last(ORDER, {"topic": "t", "exported_by": "kbroker"}, line).value == b'{"id": 7}'
     assert last(ORDER, {"topic": "t", "value_subject": "t-value"}, line).value == framed(1)

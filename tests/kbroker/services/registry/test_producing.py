@@ -67,7 +67,8 @@ def test_json_for_a_subject_is_refused_if_the_registry_is_not_given(served, run,
     ("export", "status", "ending"),
     [
         ({"Partition": 0, "Offset": 0, "Value": ORDER}, 1, "add --registry-url URL."),
-        ({"offset": 0, "value": ORDER}, 0, "add --registry-url URL. It is stored as text."),
+        ({"offset": 0, "value": ORDER}, 1, "To store it as text, add --exported-by kbroker."),
+        ({"offset": 0, "value": ORDER, "exported_by": "kbroker"}, 0, ""),
     ],
 )
 def test_exported_text_for_a_subject_is_noticed_if_the_registry_is_not_given(
@@ -130,19 +131,19 @@ def test_an_export_gets_the_ids_of_another_registry(served, run, tmp_path, optio
     assert found == [(3, ORDERS["avro"])] * 2
 
 
-def test_exported_bytes_are_copied_with_a_warning_if_no_registry_can_check_them(
+def test_exported_schema_ids_are_refused_only_if_a_registry_is_given_and_fails(
     served, run, monkeypatch
 ):
     lines = [json.dumps({"offset": 0, "value": "\0\0\0\0\7\2k"})] * 2
     with socket.socket() as deaf:
         deaf.bind(("127.0.0.1", 0))
         monkeypatch.setenv(REGISTRY_URL_VARIABLE, f"http://127.0.0.1:{deaf.getsockname()[1]}")
-        status, _, warning = run("produce", "blind", "--json", lines=lines)
-    assert (status, warning.count("Schema ids are kept without a check.")) == (0, 1)
+        status, _, error = run("produce", "blind", "--json", lines=lines)
+    assert (status, "add --keep-schema-ids" in error) == (1, True)
     monkeypatch.delenv(REGISTRY_URL_VARIABLE)
     assert "Line 1 keeps the schema id 7" in run("produce", "blind", "--json", lines=lines)[2]
     assert run("produce", "blind", "--json", "--keep-schema-ids", lines=lines) == (0, "", "")
-    assert [each.value for each in served.records("blind")] == [b"\0\0\0\0\7\2k"] * 6
+    assert [each.value for each in served.records("blind")] == [b"\0\0\0\0\7\2k"] * 4
 
 
 def test_exported_bytes_that_are_refused_are_not_copied_unchecked(served, run):

@@ -1,0 +1,39 @@
+"""The file that says which records of a seed the topics have got. Apache Kafka ignores it.
+
+These functions block, and raise ControlError.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Final
+
+from kbroker.harness.control.errors import ControlError
+from kbroker.storage.errors import StorageError
+
+if TYPE_CHECKING:
+    from kbroker.harness.control.calls import SeedNotes
+    from kbroker.storage.disk.interface import Disk
+
+FILE_NAME: Final = "kbroker.seed"
+
+
+def read(disk: Disk, directory: str) -> SeedNotes:
+    path = f"{directory}/{FILE_NAME}"
+    try:
+        notes = json.loads(disk.read_file(path)) if disk.exists(path) else {}
+        if not isinstance(notes, dict):
+            raise ValueError("it is not a JSON object")
+    except (StorageError, ValueError) as error:
+        raise ControlError(
+            f"Cannot read {path}: {error}. Without that file, the topics' records are compared "
+            "with the seed."
+        ) from error
+    return notes
+
+
+def write(disk: Disk, directory: str, notes: SeedNotes) -> None:
+    try:
+        disk.write_file_atomic(f"{directory}/{FILE_NAME}", json.dumps(notes).encode())
+    except StorageError as error:
+        raise ControlError(f"Cannot note the progress of the seed: {error}") from error
