@@ -282,6 +282,8 @@ class Consume:
         before = dict(reader.positions)
         cut: dict[TopicPartition, int] = {}
         self._found_nothing = True
+        if self._decoder is not None:
+            self._decoder.forget()
         for records in await reader.read(WAIT_S):
             where = (records[0].topic, records[0].partition)
             end = self._ends.get(where)

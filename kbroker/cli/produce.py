@@ -260,10 +260,11 @@ class _Lines:
     ) -> None:
         """Add the records of lines to `records`. Blocks. Raises UserError at an invalid line."""
         read = self._json_records(lines, cluster) if self._is_json else self._records(lines)
-        for where, given in read:
-            record = self._encoder.choose(self._with_options(given, where, partition_count))
-            self.has_met_schema |= bool(record.unencoded)
-            records.append(self._encoder.encode(record) if record.unencoded else record)
+        with self._encoder.working():
+            for where, given in read:
+                record = self._encoder.choose(self._with_options(given, where, partition_count))
+                self.has_met_schema |= bool(record.unencoded)
+                records.append(self._encoder.encode(record) if record.unencoded else record)
 
     def finish(self) -> None:
         """Raise UserError if the input has ended in the middle of JSON."""

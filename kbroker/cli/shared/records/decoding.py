@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.cli.shared.remote import command_config_of
 from kbroker.cli.shared.streams.output import printable
 from kbroker.client.records.reading import ConsumedRecord
 from kbroker.common.inputs import UserError
@@ -54,8 +55,10 @@ def connect_registry(arguments: argparse.Namespace, purpose: str) -> Decoder:
     """Create the registry's client. Raises UserError, which may name `purpose`."""
     require_registry(purpose)
     from kbroker.services.registry.decoding import Decoder
+    from kbroker.services.registry.login import client_login
 
-    return Decoder(registry_url(arguments) or DEFAULT_URL)
+    login = client_login(command_config_of(arguments))
+    return Decoder(registry_url(arguments) or DEFAULT_URL, login)
 
 
 async def decode_records(

@@ -7,6 +7,8 @@ If `produce --json` is given no registry, it looks for a topic's subject in the 
 from __future__ import annotations
 
 import marshal
+import time
+from contextlib import contextmanager
 from functools import reduce
 from typing import TYPE_CHECKING, Any, Final
 
@@ -43,6 +45,7 @@ if TYPE_CHECKING:
     from kbroker.services.registry.encoding import Find
 
 HELD_IN_MEMORY_BYTES: Final = 16 << 20  # more goes to a temporary file
+PAUSE_S: Final = 0.1
 SUBJECTS_S: Final = 10.0  # to read the subjects of the cluster's own registry
 _IMPLIES: Final = "implies --encode, unless --json or a subject is given"
 _OPTIONS: Final = [f"{part}_{each}" for part in PARTS for each in ("subject", "version", "message")]
@@ -109,6 +112,7 @@ class Encoder:
         self._arguments = arguments
         self._notes = notes
         self._connected: tuple[Chooser, Find] | None = None
+        self._worked_s = 0.0
         self._has_failed = False
         self._subjects: set[str] | None = None
 
@@ -191,6 +195,17 @@ class Encoder:
             "the topic has a subject, add --registry-url URL.",
         )
         return set()
+
+    @contextmanager
+    def working(self) -> Iterator[None]:
+        """Look schemas up anew if the input has paused since the last block.
+
+        A registry that was reset meanwhile has given their ids to other schemas.
+        """
+        if time.monotonic() - self._worked_s >= PAUSE_S:
+            self._connected = None
+        yield
+        self._worked_s = time.monotonic()
 
     def _connect(self) -> tuple[Chooser, Find]:
         if self._connected is None:
