@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.group.errors import fetch_error
 from kbroker.broker.errors import refusal
+from kbroker.broker.requests.results import completed
+from kbroker.broker.requests.services import CloseConnection
 from kbroker.turns.steps import at_once, converted, keep
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
@@ -47,6 +49,27 @@ def handle(
 ) -> OffsetFetchResponse | Coroutine[Any, Any, OffsetFetchResponse]:
     if ctx.api_version == 0:
         return _refuse_version_0(request)
+    if not ctx.services.groups.has_session():
+        return _prove_and_fetch(request, ctx)
+    return _fetch_all(request, ctx)
+
+
+async def _prove_and_fetch(request: OffsetFetchRequest, ctx: RequestContext) -> OffsetFetchResponse:
+    """Fetch offsets at a broker that may have been fenced. Raises CloseConnection.
+
+    No error code makes every client ask again: aiokafka takes a group's error for "no offset", and
+    librdkafka stops at NOT_COORDINATOR. After a lost connection, they look for the coordinator.
+    """
+    group_ids = [group.group_id for group in _groups(request, ctx.api_version)]
+    if not await ctx.services.groups.prove_leadership(group_ids, ctx.turns):
+        raise CloseConnection("this broker may have been replaced as the group's coordinator")
+    response: OffsetFetchResponse = await completed(_fetch_all(request, ctx))
+    return response
+
+
+def _fetch_all(
+    request: OffsetFetchRequest, ctx: RequestContext
+) -> OffsetFetchResponse | Coroutine[Any, Any, OffsetFetchResponse]:
     left = iter(_groups(request, ctx.api_version))
     answers = _fetch_some(left, request, ctx)
     for answer in answers:

@@ -32,6 +32,7 @@ from .quorum.member import QuorumMember
 from .registration import Registration
 from .replica_keeping import ReplicaKeeping, create_replica_keeping
 from .security.authorization import with_authorizer
+from .session import Session
 
 if TYPE_CHECKING:
     import random
@@ -102,6 +103,7 @@ def assemble(
             return connect
         return authentication.secure(connect, inter_broker_listener(config))
 
+    session = Session(config.broker_session_timeout_ms, clock, lambda: controller.has_quorum)
     registration = Registration(
         member.channel,
         config.node_id,
@@ -112,6 +114,7 @@ def assemble(
             if node.controller.image.metadata_version >= CORDONED_DIRECTORIES_SINCE
             else None
         ),
+        session=session,
         session_timeout_ms=config.broker_session_timeout_ms,
         failure_timeout_ms=config.log_dir_failure_timeout_ms,
         is_stalled=lambda: controller.is_stalled,
@@ -127,6 +130,7 @@ def assemble(
         channel=member.channel,
         peers=peers,
         broker_epoch=lambda: registration.broker_epoch,
+        has_session=session.is_certain,
         clock=clock,
         rng=rng,
     )

@@ -50,6 +50,7 @@ def create_coordination(
     channel: ForwardingChannel,
     peers: BrokerChannel,
     broker_epoch: Callable[[], int],
+    has_session: Callable[[], bool],
     clock: Clock,
     rng: random.Random,
 ) -> Coordination:
@@ -70,6 +71,7 @@ def create_coordination(
             rng=rng,
             image=image,
             ensure_topic=ensure_topic,
+            has_session=has_session,
         )
 
     groups = LazyCoordinator(create_groups)

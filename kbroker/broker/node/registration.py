@@ -43,6 +43,8 @@ if TYPE_CHECKING:
     from kbroker.controller.image.delta import ImageDelta
     from kbroker.controller.image.metadata_image import MetadataImage
 
+    from .session import Session
+
 CATCH_UP_POLL_S = 0.005
 REGISTRATION_RETRY_S = 0.1
 # A controlled shutdown is given up after this long without a response, if there is no quorum.
@@ -84,6 +86,7 @@ class Registration:
         applied_offset: Callable[[], int],
         *,
         cordoned: Callable[[], list[bytes] | None],
+        session: Session,
         session_timeout_ms: int,
         failure_timeout_ms: int,
         is_stalled: Callable[[], bool],
@@ -108,6 +111,7 @@ class Registration:
         self._cordoned = cordoned
         self._reported_cordoned: list[bytes] | None = None
         self._reported = trio.Event()  # set and replaced when a heartbeat is accepted
+        self._session = session
         self._session_timeout_ms = session_timeout_ms
         self._failure_timeout_s = failure_timeout_ms / 1000
         self._offline: dict[bytes, float] = {}  # reporting deadlines by directory id
@@ -316,6 +320,7 @@ class Registration:
             return
         self._beating.cancel()  # a normal heartbeat would revoke the shutdown
         self._has_left = True
+        self._session.end()
         self._last_response_s = trio.current_time()
         with trio.move_on_after(timeout_s) as self._leaving:
             async with trio.open_nursery() as nursery:
@@ -362,11 +367,17 @@ class Registration:
         """
         request = self._heartbeat(want_shut_down=False)
         timeout_s = max(self._session_timeout_ms / 2, self._interval_ms()) / 1000
-        response = None
+        response, sent_s = None, trio.current_time()
         # Connecting may take long. A heartbeat that begins late still gets its time.
         with trio.move_on_at(max(self._telling_deadline_s, trio.current_time() + timeout_s)):
             response = await self._controller.send_within(request, timeout_s)
-        return None if response is None else self._checked(request, response)
+        if response is None:
+            return None
+        if self._checked(request, response).is_fenced:
+            self._session.end()
+        else:
+            self._session.renew(sent_s)
+        return response
 
     def _heartbeat(self, *, want_shut_down: bool) -> BrokerHeartbeatRequest:
         return BrokerHeartbeatRequest(

@@ -128,6 +128,7 @@ def new_groups(config: BrokerConfig, image: MetadataImage, clock: Clock) -> Grou
         rng=random.Random(1),
         image=image,
         ensure_topic=_create_no_topic,
+        has_session=lambda: True,
     )
 
 

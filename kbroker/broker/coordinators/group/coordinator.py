@@ -13,13 +13,15 @@ from functools import partial
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+import trio
+
 from kbroker.broker.coordinators.runtime.driver import ResponseFuture
 from kbroker.broker.coordinators.runtime.replaced import LATEST
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage.record.compression import Codec
 from kbroker.turns.driver import Turns
-from kbroker.turns.steps import LARGE_ENTRIES
+from kbroker.turns.steps import LARGE_ENTRIES, converted
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.heartbeat import HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -37,6 +39,7 @@ from .errors import (
     offset_delete_error,
 )
 from .modern.change import Change
+from .records import OffsetRemoved
 from .replay import GroupReplay
 from .shard import GroupShard
 
@@ -45,6 +48,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 
     from kbroker.broker.coordinators.runtime.deadlines import Deadlines
+    from kbroker.broker.coordinators.runtime.leadership_check import Proof
     from kbroker.broker.coordinators.runtime.marker import Marker
     from kbroker.broker.coordinators.runtime.result import Now, Writer
     from kbroker.broker.partitions.commit_queue import CommitFuture
@@ -73,6 +77,9 @@ if TYPE_CHECKING:
 # replicas are in sync, clients keep retrying, and every attempt would be appended.
 UNCOMMITTED_MAX: Final = 100_000
 
+PROOF_RECORD: Final = OffsetRemoved("", "", 0)  # no topic has an empty name
+SESSION_POLL_S: Final = 0.1  # while a proof is not committed
+
 log = logging.getLogger("kbroker.groups")
 
 T = TypeVar("T")
@@ -93,11 +100,12 @@ class GroupCoordinator(GroupAdministration):
         rng: random.Random,
         image: MetadataImage,
         ensure_topic: Callable[[str], Awaitable[object]],
+        has_session: Callable[[], bool],
     ) -> None:
         """Create the coordinator.
 
         `ensure_topic(name)` must return once the internal topic is in `image`, or raise
-        RequestError.
+        RequestError. `has_session()` is False if this broker may be fenced without knowing it.
         """
         super().__init__(
             _consumer_offsets(config, image, self.shard_class),
@@ -110,6 +118,7 @@ class GroupCoordinator(GroupAdministration):
         self._config = config
         self._clock = clock
         self._rng = rng
+        self.has_session = has_session
 
     def on_topics_deleted(self, topics: Iterable[tuple[str, bytes]]) -> None:
         """Handle deleted topics, and remove the offsets committed for them."""
@@ -284,6 +293,36 @@ class GroupCoordinator(GroupAdministration):
         """Build the response to a commit that failed before it reached its group."""
         return commit_error(request, error)
 
+    async def prove_leadership(self, group_ids: list[str], turns: Turns) -> bool:
+        """Wait until it is certain that no other broker has taken over the groups served here.
+
+        That takes a proof for each replicated partition, or the return of the broker's session.
+        Returns False at the commit timeout, or if this broker resigns meanwhile.
+        """
+        deadline_s = self._runtime.commit_deadline_s()
+        indexes = set(await turns.run(converted(group_ids, self.partition_for)))
+        proven: set[GroupPartition] = set()
+        while proofs := {  # again, since another partition may have been loaded meanwhile
+            each: self._runtime.prove(each, PROOF_RECORD)
+            for each in self._runtime.loaded_partitions()
+            if each.index in indexes and each.replica.is_replicated and each not in proven
+        }:
+            for partition, proof in proofs.items():
+                if not await self._is_proven(partition, proof, deadline_s):
+                    return False
+            proven.update(proofs)
+        return all(each.is_coordinated for each in proven)
+
+    async def _is_proven(self, partition: GroupPartition, proof: Proof, deadline_s: float) -> bool:
+        while not self.has_session():
+            poll_s = min(trio.current_time() + SESSION_POLL_S, deadline_s)
+            if not await self._runtime.wait_committed(partition, proof, poll_s):
+                break
+            if poll_s == deadline_s or not partition.is_coordinated:
+                return False
+            await trio.sleep_until(poll_s)  # with too few replicas in sync, a proof fails at once
+        return True
+
     def fetch_offsets(
         self,
         request: OffsetFetchRequestGroup,
@@ -295,7 +334,8 @@ class GroupCoordinator(GroupAdministration):
         """Fetch a group's offsets for topics given by name, or all if `topics` is None.
 
         Some consumers take an error to mean that they have no offset, and skip records. So this
-        waits, and may fail, only where Kafka does. A replaced coordinator can return old offsets.
+        waits, and may fail, only where Kafka does. A replaced coordinator has old offsets: unless
+        this broker `has_session`, call `prove_leadership` first.
         """
 
         def failed(error: ErrorCode) -> OffsetFetchResponseGroup:

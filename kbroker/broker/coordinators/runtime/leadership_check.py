@@ -6,9 +6,9 @@ the commit of a record that was appended after a decision proves that the decisi
 state. The record is a tombstone for a key that cannot exist, which any Kafka loads and removes.
 Its batch has about 80 bytes.
 
-A proof also waits for a frozen follower, and fails with too few replicas in sync. So only a
+A proof also waits for a frozen follower, and fails with too few replicas in sync. A
 transactional producer waits for one, since it needs a write to the same partition anyway. A
-consumer does not, and some take a failed OffsetFetch to mean that they have no offset.
+consumer does not need that, so its OffsetFetch waits only at a broker that may have been fenced.
 """
 
 from __future__ import annotations

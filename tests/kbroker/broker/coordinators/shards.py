@@ -457,6 +457,7 @@ class CoordinatorRig:
             rng=random.Random(1),
             image=self.image,
             ensure_topic=self.ensure_topic,
+            has_session=lambda: True,
         )
 
     async def ensure_topic(self, name: str) -> None:

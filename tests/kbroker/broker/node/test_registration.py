@@ -13,6 +13,8 @@ import trio
 from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.node.addresses import listeners
 from kbroker.broker.node.registration import Registration, registration_request
+from kbroker.broker.node.session import Session
+from kbroker.common.clock import SystemClock
 from kbroker.config import BrokerConfig
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.controller.image.delta import ImageDelta
@@ -184,6 +186,7 @@ def registration(controller: TimedChannel, *, interval_ms: int = 1000) -> Regist
         lambda: interval_ms,
         lambda: 0,
         cordoned=list,
+        session=Session(9000, SystemClock(), lambda: True),
         session_timeout_ms=9000,
         failure_timeout_ms=30_000,
         is_stalled=lambda: False,

@@ -1,0 +1,150 @@
+"""A group coordinator that may have been fenced returns the latest offsets, or no response."""
+
+import pytest
+import trio
+
+from kbroker.compat.kit import request_for
+from kbroker.controller.topic_names import CONSUMER_OFFSETS
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.offset_commit import OffsetCommitResponse
+from kbroker.wire.messages.offset_fetch import (
+    OffsetFetchRequest,
+    OffsetFetchRequestGroup,
+    OffsetFetchRequestTopic,
+    OffsetFetchRequestTopics,
+    OffsetFetchResponse,
+)
+from tests.sim.simulator.broker import ConnectionEnded
+
+from .replacing import LEADER, NEW, OLD, create, replica, run
+from .replicated import CONTROLLER, TOPIC, create_on
+from .transacting import calling
+
+GROUP = "group"
+SESSION_S = 9
+SETTINGS = {"broker.session.timeout.ms": str(SESSION_S * 1000)}
+CLOSED = "the connection is closed"
+
+
+async def commit(cluster, node_id, offset):
+    """Commit an offset, as soon as the node coordinates the group."""
+    request = request_for.commit(GROUP, TOPIC, {0: offset})
+    async with calling(cluster, node_id) as caller:
+        while True:
+            response = await caller.call(request, OffsetCommitResponse, 8)
+            if not response.topics[0].partitions[0].error_code:
+                return
+            await trio.sleep(0.05)
+
+
+async def fetch(cluster, node_id, version=9, **fields):
+    """Return the group's offset, its error code, or CLOSED."""
+    if version < 8:
+        topics = [OffsetFetchRequestTopic(name=TOPIC, partition_indexes=[0])]
+        request = OffsetFetchRequest(group_id=GROUP, topics=topics, **fields)
+    else:
+        topic_id = cluster.node(node_id).image.topics[TOPIC].topic_id
+        topics = [OffsetFetchRequestTopics(name=TOPIC, topic_id=topic_id, partition_indexes=[0])]
+        group = OffsetFetchRequestGroup(group_id=GROUP, topics=topics)
+        request = OffsetFetchRequest(groups=[group], **fields)
+    async with calling(cluster, node_id) as caller:
+        try:
+            response = await caller.call(request, OffsetFetchResponse, version)
+        except ConnectionEnded:
+            return CLOSED
+    found = response if version < 8 else response.groups[0]
+    if found.error_code:
+        return ErrorCode(found.error_code)
+    return found.topics[0].partitions[0].committed_offset
+
+
+async def begin(cluster):
+    await create(cluster, CONSUMER_OFFSETS)
+    await commit(cluster, OLD, 10)
+
+
+@pytest.mark.parametrize(("release", "newest"), [(None, 10), ("3.9", 9)])
+def test_a_cut_off_coordinator_closes_the_connection_instead_of_telling_an_old_offset(
+    release, newest
+):
+    async def story(cluster):
+        await begin(cluster)
+        cluster.network.cut([OLD], [NEW, CONTROLLER])
+        await commit(cluster, NEW, 20)
+        for version in range(1, newest + 1):
+            assert await fetch(cluster, OLD, version) == CLOSED
+        assert await fetch(cluster, OLD, require_stable=True) == CLOSED
+        assert await fetch(cluster, NEW) == 20
+
+    run(story, release, SETTINGS)
+
+
+def test_a_coordinator_that_was_frozen_does_not_tell_an_old_offset():
+    async def story(cluster):
+        await begin(cluster)
+        cluster.node(OLD).pause()
+        cluster.network.cut([OLD], [NEW, CONTROLLER])
+        await commit(cluster, NEW, 20)
+        cluster.node(OLD).resume()
+        assert await fetch(cluster, OLD) == CLOSED
+
+    run(story, more=SETTINGS)
+
+
+def test_a_request_that_waits_while_the_coordinator_learns_of_its_successor_gets_no_error():
+    async def story(cluster):
+        async def heal():
+            await trio.sleep(0.2)
+            cluster.network.heal()
+
+        await begin(cluster)
+        cluster.network.cut([OLD], [NEW, CONTROLLER])
+        await commit(cluster, NEW, 20)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(heal)
+            assert await fetch(cluster, OLD) == CLOSED
+        assert not replica(cluster, OLD, CONSUMER_OFFSETS).is_leader
+
+    run(story, more=SETTINGS | {"offsets.commit.timeout.ms": "30000"})
+
+
+@pytest.mark.parametrize("replicas", [[OLD], [OLD, NEW]], ids=["alone", "replicated"])
+def test_offsets_are_committed_and_fetched_while_the_controller_is_down(replicas):
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, replicas, name=CONSUMER_OFFSETS)
+        await create_on(cluster, [LEADER])
+        await trio.sleep(0.5)
+        cluster.node(CONTROLLER).kill()
+        await trio.sleep(2 * SESSION_S)
+        await commit(cluster, OLD, 10)
+        assert await fetch(cluster, OLD) == 10
+
+    run(story, more=SETTINGS)
+
+
+def test_a_coordinator_with_a_session_responds_without_a_write_or_its_follower():
+    async def story(cluster):
+        await begin(cluster)
+        await trio.sleep(2 * SESSION_S)
+        log = replica(cluster, OLD, CONSUMER_OFFSETS)
+        end_offset = log.log_end_offset
+        cluster.node(NEW).pause()
+        assert await fetch(cluster, OLD) == 10
+        assert log.log_end_offset == end_offset
+
+    run(story, more=SETTINGS)
+
+
+def test_a_request_that_waits_for_a_proof_gets_its_response_when_the_controller_returns():
+    async def story(cluster):
+        await begin(cluster)
+        cluster.network.cut([OLD], [NEW])
+        cluster.node(CONTROLLER).kill()
+        await trio.sleep(0.5)
+        cluster.node(CONTROLLER).start()
+        assert await fetch(cluster, OLD) == 10
+        log = replica(cluster, OLD, CONSUMER_OFFSETS)
+        assert log.high_watermark < log.log_end_offset
+
+    run(story, more=SETTINGS | {"offsets.commit.timeout.ms": "5000"})
