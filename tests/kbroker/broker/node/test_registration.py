@@ -195,11 +195,21 @@ def registration(controller: TimedChannel, *, interval_ms: int = 1000) -> Regist
     )
 
 
+async def register(lifecycle, request=None, damaged=None):
+    """Register a broker that has no logs to open."""
+
+    async def prepare():
+        return True
+
+    request = request or BrokerRegistrationRequest(broker_id=1)
+    await lifecycle.register(request, 60_000, damaged, image=Cluster().image, prepare=prepare)
+
+
 async def test_registration_and_shutdown_are_retried_after_a_controller_storage_error(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     lifecycle = registration(_ShortController())
-    await lifecycle.register(BrokerRegistrationRequest(broker_id=1), 60_000)
+    await register(lifecycle)
     assert lifecycle.broker_epoch == 5
     before_s = trio.current_time()
     await lifecycle.leave(10.0)
@@ -214,7 +224,7 @@ async def test_a_broker_too_old_for_the_metadata_version_fails_with_an_explanati
             return BrokerRegistrationResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
 
     with pytest.raises(RequestError, match=r"metadata\.version.* older release"):
-        await registration(Newer()).register(BrokerRegistrationRequest(broker_id=1), 60_000)
+        await register(registration(Newer()))
 
 
 async def test_a_broker_retries_registering_its_log_directories_after_an_upgrade(
@@ -223,7 +233,7 @@ async def test_a_broker_retries_registering_its_log_directories_after_an_upgrade
     """The cluster has reached the metadata.version that records directories."""
     controller = _StrictController()
     lifecycle = registration(controller)
-    await lifecycle.register(BrokerRegistrationRequest(broker_id=1), 60_000)
+    await register(lifecycle)
     await nursery.start(lifecycle.run)
     cluster = Cluster()
     cluster.image.brokers[1].log_dirs = []
@@ -330,7 +340,7 @@ async def test_a_damaged_broker_claims_a_clean_stop_only_if_the_controller_knows
 ):
     controller = RecordingController(code)
     request = BrokerRegistrationRequest(broker_id=1, previous_broker_epoch=OLD_EPOCH)
-    await registration(controller).register(request, 60_000, {(TOPIC_ID, 0): DIRECTORY_ID})
+    await register(registration(controller), request, {(TOPIC_ID, 0): DIRECTORY_ID})
     assert controller.told == [
         (OLD_EPOCH, DAMAGED_DIRECTORY),
         clean_epoch,
