@@ -1,9 +1,12 @@
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.locks.LockSupport;
 
@@ -29,7 +32,8 @@ import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThr
  * group has slow members. When standard input ends, the producer finishes and no member is slow.
  *
  * <p>Prints a line for each event: "committed N" and "aborted N" of the producer, "copied GROUP",
- * "delivered N" and "accepted N" of the share group, and "finished". An unexpected error ends it.
+ * "delivered N", "accepted N" and "repeated N" of the share group, and "finished". An unexpected
+ * error ends it.
  */
 public final class Workers {
     static final int RECORDS_A_TRANSACTION = 24;
@@ -39,6 +43,7 @@ public final class Workers {
     static final StringSerializer WRITER = new StringSerializer();
     static final StringDeserializer READER = new StringDeserializer();
 
+    static final Set<String> accepted = ConcurrentHashMap.newKeySet();
     static String bootstrap;
     static volatile boolean isFinishing;
 
@@ -140,22 +145,31 @@ public final class Workers {
         streams.start();
     }
 
+    /**
+     * Accepts records. One is "repeated" if it arrives after its acceptance and is accepted again.
+     *
+     * <p>Neither proves a fault alone: a consumer can poll a record that it has fetched from an earlier
+     * leader, and brokers confirm any acknowledgement below the start offset. A slow member can meet both.
+     */
     static void accept(boolean isSlow) {
         var settings = config("group.id=share", "max.poll.records=2");
         try (var consumer = new KafkaShareConsumer<>(settings, READER, READER)) {
             consumer.subscribe(List.of("in"));
             while (true) {
                 Map<Integer, List<String>> numbers = new HashMap<>();
+                Set<String> repeated = new HashSet<>();
                 for (var record : consumer.poll(POLL)) {
                     numbers.computeIfAbsent(record.partition(), partition -> new ArrayList<>()).add(record.value());
                     System.out.println("delivered " + record.value());
+                    if (!isSlow && accepted.contains(record.value())) repeated.add(record.value());
                 }
                 if (numbers.isEmpty()) continue;
                 if (isSlow) dawdle();
                 consumer.commitSync().forEach((partition, error) -> {
                     if (error.isPresent()) return;
                     for (String number : numbers.getOrDefault(partition.partition(), List.of())) {
-                        System.out.println("accepted " + number);
+                        accepted.add(number);
+                        System.out.println((repeated.contains(number) ? "repeated " : "accepted ") + number);
                     }
                 });
             }

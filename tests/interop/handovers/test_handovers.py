@@ -7,7 +7,6 @@ their order.
 from __future__ import annotations
 
 import time
-from collections import Counter
 from itertools import count, product
 from typing import TYPE_CHECKING
 
@@ -75,11 +74,7 @@ def test_random_handovers_lose_and_repeat_no_record(
                 numbers = [int(value) for _, value in found]
                 assert by_partition(numbers) == by_partition(committed), topic
             assert set(workers.numbers("delivered")) == set(committed)
-            # A consumer may poll a record long after it was fetched and has gone to another. So the
-            # proof of a delivery after acceptance is that the broker accepts the record again.
-            accepted = Counter(workers.numbers("accepted"))
-            print(f"{len(accepted)} accepted")
-            assert [number for number, times in accepted.items() if times > 1] == []
+            assert workers.numbers("repeated") == []
 
 
 def prepare(cluster: list[Node]) -> None:
