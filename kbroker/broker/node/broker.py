@@ -145,6 +145,8 @@ class Broker:
             if error is not None and all(each is error for each in causes):
                 return False  # re-raise the body's error without nursery groups
             for each in causes:
+                if isinstance(each, StartupError):
+                    raise each from None
                 if isinstance(each, StorageError):
                     # The metadata log or the last log directory has failed.
                     raise BrokerStopped(self._damage_text(each) or f"{each}.") from each
