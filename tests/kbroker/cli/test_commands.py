@@ -215,7 +215,7 @@ def test_produce_still_writes_to_other_partitions_when_one_rejects_a_record(
 
 
 def test_consume_stops_at_the_log_end_or_at_a_given_time(terminal: Terminal) -> None:
-    terminal.run("topics", "create", "times:2")
+    terminal.run("topics", "create", "times:2:retention.ms=-1")
     for hour in range(4):
         time = f"2024-01-01T0{hour}:00:00Z"
         for partition in ("0", "1"):
@@ -253,8 +253,8 @@ def test_consume_with_a_group_and_until_end_commits_its_offsets(terminal: Termin
 def test_the_json_output_of_consume_is_produced_back_unchanged(
     terminal: Terminal, tmp_path: Path
 ) -> None:
-    terminal.run("topics", "create", "first:3")
-    terminal.run("topics", "create", "second:3")
+    terminal.run("topics", "create", "first:3:retention.ms=-1")
+    terminal.run("topics", "create", "second:3:retention.ms=-1")
     raw = bytes(range(256)).replace(b"\n", b"").replace(b"\r", b"")
     terminal.run("produce", "first", typed=raw + b"\n" + "schön ✓\n".encode())
     terminal.run(
