@@ -20,7 +20,7 @@ from .keys.quotas import QUOTA_KEYS
 from .topic import GroupConfig, TopicConfig, group_keys, topic_keys
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Collection, Iterable, Mapping
 
     from .definition.key import Key
     from .definition.values import Value
@@ -50,8 +50,9 @@ class DynamicConfigs:
         values: Callable[[], Mapping[tuple[int, str], Mapping[str, str]]] = dict,
     ) -> None:
         self.broker = broker
-        # Each gets the name and the new values of a broker resource, and may raise ConfigError.
-        self.checks: list[Callable[[str, Mapping[str, str]], None]] = []
+        # Each gets the name and the new values of a broker resource, and the keys that the request
+        # names. It may raise ConfigError.
+        self.checks: list[Callable[[str, Mapping[str, str], Collection[str]], None]] = []
         self._values = values
         # Each entry keeps the image's mapping, whose identity reveals a recreated topic.
         self._topics: dict[str, tuple[Mapping[str, str], TopicConfig]] = {}

@@ -70,6 +70,7 @@ def _settle(
         check_broker(
             resource.resource_type,
             resource.resource_name,
+            [each.name for each in resource.configs],
             services,
             lambda _: {each.name: each.value or "" for each in resource.configs},
         )

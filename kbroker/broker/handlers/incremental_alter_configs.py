@@ -35,7 +35,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Collection, Iterable, Mapping
 
     from kbroker.broker.requests.services import NodeContext, NodeServices
     from kbroker.wire.messages.incremental_alter_configs import (
@@ -123,6 +123,7 @@ def _preprocess(
     check_broker(
         resource.resource_type,
         name,
+        [each.name for each in resource.configs],
         services,
         lambda schema: altered(services.configs.valid(name), resource, schema),
     )
@@ -132,6 +133,7 @@ def _preprocess(
 def check_broker(
     resource_type: int,
     name: str,
+    keys: Collection[str],
     services: NodeServices,
     values: Callable[[ConfigSchema], Mapping[str, str]],
 ) -> None:
@@ -139,6 +141,7 @@ def check_broker(
 
     `values` are checked against this broker's properties file, which the controller does not know.
     A controller skips this check, as in Kafka, and brokers ignore the values that are invalid.
+    `keys` are those that the request names.
     """
     if resource_type != ResourceType.BROKER or not isinstance(services, Services):
         return
@@ -151,7 +154,7 @@ def check_broker(
         raise RequestError(*problem)
     try:
         for check in services.configs.checks:
-            check(name, wanted)
+            check(name, wanted, keys)
     except ConfigError as error:
         raise RequestError(ErrorCode.INVALID_REQUEST, str(error)) from error
 

@@ -21,8 +21,13 @@ from kbroker.broker.server.limits import ConnectionLimits
 from kbroker.broker.server.server import Server
 from kbroker.broker.telemetry import Telemetry
 from kbroker.config import DynamicConfigs
+from kbroker.config.checks.roles import BROKER
 from kbroker.config.parsers.listeners import inter_broker_listener
-from kbroker.controller.features import CORDONED_DIRECTORIES_SINCE, levels_of
+from kbroker.controller.features import (
+    CONTROLLER_REGISTRATION_SINCE,
+    CORDONED_DIRECTORIES_SINCE,
+    levels_of,
+)
 from kbroker.turns.driver import Turns
 
 from .addresses import broker_address
@@ -153,7 +158,14 @@ def assemble(
     controller.add_listener(lambda delta, offset, epoch: replicas.isr_changes.on_metadata(delta))
     controller.add_listener(lambda delta, offset, epoch: peers.on_metadata(delta))
     if authentication is not None:
-        controller.add_listener(lambda delta, offset, epoch: authentication.on_metadata(delta))
+        is_current = (
+            partial(registration.is_in, image)
+            if BROKER in config.process_roles
+            else partial(_is_registered_controller, controller)
+        )
+        controller.add_listener(
+            lambda delta, offset, epoch: authentication.on_metadata(delta, is_current=is_current())
+        )
         configs.checks.append(authentication.check_update)
     strictness = _strictness(config)
     services, dispatcher = _request_path(
@@ -273,3 +285,10 @@ def _follower_buffer(config: BrokerConfig) -> int:
     """Return the configured receive buffer, or -1: Kafka's default would disable autotuning."""
     is_set = "replica.socket.receive.buffer.bytes" in config.set_names
     return config.replica_socket_receive_buffer_bytes if is_set else -1
+
+
+def _is_registered_controller(controller: Controller) -> bool:
+    """Return True if the image has this process's registration, or is too old to have any."""
+    image, me = controller.image, controller.own_image
+    is_old = image.metadata_version < CONTROLLER_REGISTRATION_SINCE
+    return is_old or image.controllers.get(me.controller_id) == me

@@ -2,6 +2,9 @@
 
 Everything is loaded before the node opens its data, so that a wrong setting ends the start. Later,
 only key stores and trust stores can change (KIP-226). Open connections keep their certificates.
+
+The dynamic stores are known only with the metadata. If they cannot be used then, the start ends,
+because those of the properties file may trust a CA that has since been removed.
 """
 
 from __future__ import annotations
@@ -17,7 +20,7 @@ from kbroker.client.security import secured
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.checks.roles import BROKER, meets_others
 from kbroker.config.definition.fixed import STORE_KEYS
-from kbroker.config.parsers.listeners import inter_broker_listener, listener_names, secure_listeners
+from kbroker.config.parsers.listeners import all_listeners, inter_broker_listener, secure_listeners
 from kbroker.security.authentication.sasl.clients import sasl_client
 from kbroker.security.authentication.sasl.modules import check_mechanism, server_sections
 from kbroker.security.authentication.sasl.servers import SaslServer
@@ -32,15 +35,14 @@ from kbroker.security.authentication.sides import (
 from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Collection, Mapping
 
     from kbroker.client.connection import Connect
     from kbroker.client.errors import AuthenticationFailed
     from kbroker.common.clock import Clock
     from kbroker.controller.image.delta import ImageDelta
     from kbroker.controller.image.metadata_image import MetadataImage
-    from kbroker.security.authentication.tls.server import TlsServer
-    from kbroker.security.authentication.tls.session import Context
+    from kbroker.security.authentication.tls.changes import Stores
 
 log = logging.getLogger("kbroker.authentication")
 
@@ -63,7 +65,10 @@ class NodeAuthentication:
         self._log_once = LogOnce(trio.current_time)
         self.listeners: dict[str, ListenerSecurity] = {}
         self._clients: dict[str, ClientSecurity] = {}  # by the listener that they connect to
-        own, mechanism_keys = listener_names(config), {}
+        self._stores: dict[str, Stores] = {}  # of the listeners with TLS
+        self._unusable: dict[str, ConfigError] = {}  # why a listener lacks its dynamic stores
+        self._is_starting = True
+        own, mechanism_keys = {each.name: each for each in all_listeners(config)}, {}
         if meets_others(config):
             to_controllers = config.controller_listener_names[0]
             mechanism_keys[to_controllers] = BrokerConfig.sasl_mechanism_controller_protocol
@@ -75,7 +80,8 @@ class NodeAuthentication:
             settings.class_name(BrokerConfig.principal_builder_class)
             server = client = None
             if name in own:
-                server = SaslServer(name, settings, image, clock) if uses_sasl(protocol) else None
+                if uses_sasl(protocol):
+                    server = SaslServer(own[name], settings, image, clock)
                 self.listeners[name] = ListenerSecurity(None, server)
             if key := mechanism_keys.get(name):
                 if uses_sasl(protocol):
@@ -87,7 +93,8 @@ class NodeAuthentication:
                         mechanism, settings.of_mechanism(mechanism), server_sections(name), clock
                     )
                 self._clients[name] = ClientSecurity(None, client)
-            self._use_stores(name)
+            if protocol.endswith("SSL"):
+                self._use(name, self._load_stores(config, name))
 
     def secure(self, connect: Connect, listener: str) -> Connect:
         """Return a `Connect` that authenticates with this listener of other nodes."""
@@ -103,69 +110,87 @@ class NodeAuthentication:
                 except ConfigError as error:
                     raise StartupError(str(error)) from error
 
-    def check_update(self, resource_name: str, values: Mapping[str, str]) -> None:
-        """Raise ConfigError unless the node can apply these dynamic values of a broker resource."""
-        config, trial = self._config, BrokerConfig(self._config.static)
-        if resource_name == CLUSTER_DEFAULT:
-            previous = config.dynamic_defaults
-            trial.update_dynamic(values, config.dynamic)
-        else:
-            previous = config.dynamic
-            trial.update_dynamic(config.dynamic_defaults, values)
-        for name in self._with_store_keys([*values, *previous]):
-            server, _ = self._load_stores(trial, name)
-            self._check_replacement(name, server)
+    def check_update(
+        self, resource_name: str, values: Mapping[str, str], named: Collection[str]
+    ) -> None:
+        """Raise ConfigError unless the node can apply these dynamic values of a broker resource.
 
-    def on_metadata(self, delta: ImageDelta) -> None:
+        Only the stores whose keys the request has `named` or removes are read.
+        """
+        config = self._config
+        if resource_name == CLUSTER_DEFAULT:
+            return  # stores are set for each broker
+        trial = BrokerConfig(config.static)
+        trial.update_dynamic(config.dynamic_defaults, values)
+        for name in self._with_store_keys({*named, *(config.dynamic.keys() - values.keys())}):
+            self._check_change(name, self._load_stores(trial, name))
+
+    def on_metadata(self, delta: ImageDelta, *, is_current: bool) -> None:
         """Reload the stores whose keys were set, even to the same value: the file may be new.
 
-        Call it after the node's configuration has taken over the delta.
+        Call it after the node's configuration has taken over the delta. `is_current` says that the
+        image has all records from before this start. Raises StartupError if a listener then lacks
+        its dynamic stores.
         """
-        for resource_name in (CLUSTER_DEFAULT, str(self._config.node_id)):
-            changed = delta.configs_changed.get((ResourceType.BROKER, resource_name))
-            if not changed:
-                continue
-            for name in self._with_store_keys(list(changed)):
-                try:
-                    self._use_stores(name)
-                except ConfigError as error:
-                    log.error("listener %s keeps its previous certificates: %s", name, error)
-                else:
-                    log.info("reloaded the certificates of listener %s", name)
+        config = self._config
+        changed = delta.configs_changed.get((ResourceType.BROKER, str(config.node_id)))
+        for name in self._with_store_keys(changed) if changed else ():
+            try:
+                stores = self._load_stores(config, name)
+                # A controller stores values without asking this node. Its own file needs no check.
+                if name in self._with_store_keys(config.dynamic):
+                    self._check_change(name, stores)
+            except ConfigError as error:
+                log.error("listener %s keeps its previous certificates: %s", name, error)
+                self._unusable[name] = error
+            else:
+                self._use(name, stores)
+                self._unusable.pop(name, None)
+                log.info("reloaded the certificates of listener %s", name)
+        if self._is_starting and is_current:
+            self._is_starting = False
+            if self._unusable and not config.kbroker_ssl_fallback_enable:
+                raise StartupError(_refusal(*self._unusable.popitem()))
 
-    def _with_store_keys(self, names: list[str]) -> list[str]:
+    def _with_store_keys(self, names: Collection[str]) -> list[str]:
         """Return the listeners for which `names` has a config key of a key store or trust store."""
         return [
             listener
-            for listener in self._protocols
+            for listener in self._stores
             if any(f"listener.name.{listener.lower()}.{key}" in names for key in STORE_KEYS)
         ]
 
-    def _load_stores(
-        self, config: BrokerConfig, name: str
-    ) -> tuple[TlsServer | None, Context | None]:
+    def _load_stores(self, config: BrokerConfig, name: str) -> Stores:
         settings, protocol = SecuritySettings.of_listener(config, name), self._protocols[name]
         server = server_tls(settings, protocol) if name in self.listeners else None
         client = client_tls(settings, protocol) if name in self._clients else None
         if server is not None and client is not None and name == inter_broker_listener(config):
             server.check_client(client)
-        return server, client
+        from kbroker.security.authentication.tls.changes import Stores  # which needs the extra
 
-    def _check_replacement(self, name: str, server: TlsServer | None) -> None:
-        if server is not None and (current := self.listeners[name].tls) is not None:
-            current.check_replacement(server)
+        return Stores(settings, server, client)
 
-    def _use_stores(self, name: str) -> None:
-        config = self._config
-        server, client = self._load_stores(config, name)
-        # A controller stores values without asking this node. The node's own file needs no check.
-        if name in self._with_store_keys([*config.dynamic_defaults, *config.dynamic]):
-            self._check_replacement(name, server)
-        if server is not None:
-            self.listeners[name].tls = server
-        if client is not None:
-            self._clients[name].tls = client
+    def _check_change(self, name: str, stores: Stores) -> None:
+        stores.check_replaces(self._stores[name])
+        if not self._is_starting:  # else many steps may lie between the file and the metadata
+            stores.check_step(self._stores[name])
+
+    def _use(self, name: str, stores: Stores) -> None:
+        self._stores[name] = stores
+        if stores.server is not None:
+            self.listeners[name].tls = stores.server
+        if stores.client is not None:
+            self._clients[name].tls = stores.client
 
     def _complain(self, error: AuthenticationFailed) -> None:
         if self._log_once.is_news(str(error)):
             log.error("%s", error)
+
+
+def _refusal(listener: str, error: ConfigError) -> str:
+    return (
+        f"the dynamic stores of listener {listener} cannot be used. {error} Restore the store's "
+        f"file. Or start once with {BrokerConfig.kbroker_ssl_fallback_enable.name}=true, which "
+        "trusts the CAs of the properties file again, and correct the dynamic keys with `kbroker "
+        "configs set` or `unset`."
+    )

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.network.local_hosts import is_loopback
 from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.config import BrokerConfig as Keys
 from kbroker.security.authentication.errors import AuthenticationError, PublicAuthenticationError
@@ -16,12 +17,13 @@ from .modules import JAVA_PACKAGE, OAUTHBEARER, PLAIN, check_mechanism, find_jaa
 from .oauthbearer import InvalidToken, refuse_token, serve_oauthbearer
 from .plain import WRONG_PASSWORD, PlainServer
 from .scram import ScramServer
-from .unsecured_tokens import UnsecuredValidator
+from .unsecured_tokens import UnsecuredValidator, options_after
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.common.clock import Clock
+    from kbroker.config.parsers.listeners import Endpoint
     from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.security.authentication.settings import SecuritySettings
 
@@ -52,7 +54,7 @@ class SaslServer:
 
     def __init__(
         self,
-        listener: str,
+        listener: Endpoint,
         settings: SecuritySettings,
         image: Callable[[], MetadataImage],
         clock: Clock,
@@ -65,7 +67,8 @@ class SaslServer:
         self.mechanisms: dict[str, EnabledMechanism] = {}
         # Set in tests. It is given the client id of each valid login, and may make that fail.
         self.refuses: Callable[[str | None], bool] | None = None
-        self._listener = listener
+        self._listener = listener.name
+        self._is_local = is_loopback(listener.host)
         self._image = image
         for name in settings[Keys.sasl_enabled_mechanisms]:
             check_mechanism(settings, Keys.sasl_enabled_mechanisms, name)
@@ -101,11 +104,19 @@ class SaslServer:
         # Kafka ignores a JWKS URL unless the handler is named too, and then lets anybody in.
         has_keys = settings[Keys.sasl_oauthbearer_jwks_endpoint_url] is not None
         if handler == _UNSECURED_HANDLER or (handler is None and not has_keys):
+            validator = UnsecuredValidator(jaas, self.clock)
+            if not (handler or self._is_local or options_after("unsecured", jaas)):
+                raise settings.error(
+                    Keys.sasl_oauthbearer_jwks_endpoint_url,
+                    f"without it, anybody who reaches listener {self._listener} could log in as "
+                    "any user with an unsigned token. To allow that, set listener.name."
+                    f"{self._listener.lower()}.oauthbearer.{_HANDLER.name}={_UNSECURED_HANDLER}",
+                )
             log.warning(
                 "listener %s accepts unsigned OAUTHBEARER tokens: anybody can log in as any user",
                 self._listener,
             )
-            return UnsecuredValidator(jaas, self.clock).validate
+            return validator.validate
         require_extra("OAUTHBEARER with signed tokens", "jwt", "cryptography")
         from .signed_tokens import SignedValidator
 

@@ -18,11 +18,10 @@ from kbroker.system.files import scratch_file
 
 from . import der, strength
 from .session import Context, describe, verify
-from .stores import NothingTrusted, load_identities, load_trusted
+from .stores import NothingTrusted, has_trust_store, key_source, load_identities, load_trusted
 from .trust import check_strength
 
 if TYPE_CHECKING:
-    from kbroker.config.definition.key import Key
     from kbroker.security.authentication.settings import SecuritySettings
 
     from .stores import Identity
@@ -55,7 +54,12 @@ def server_context(
     """Return the context of a listener. `client_auth` is a value of `ssl.client.auth`."""
     if all(strength.has_dsa_key(each.chain[0]) for each in identities):
         reason = "a listener cannot use a DSA key; create one with RSA-2048 or P-256"
-        raise settings.error(_key_source(settings), reason)
+        raise settings.error(key_source(settings), reason)
+    if client_auth != "none" and not has_trust_store(settings):
+        # An empty value comes from an unset variable, and is no wish to trust the system's CAs.
+        for key in (Keys.ssl_truststore_location, Keys.ssl_truststore_certificates):
+            if settings[key] is not None:
+                raise settings.error(key, "it is empty, so clients cannot be verified")
     try:
         trusted = load_trusted(settings)
     except NothingTrusted as error:  # as in Kafka, clients without a certificate are still served
@@ -66,7 +70,8 @@ def server_context(
     _configure(openssl, settings, identities, trusted, _CLIENT_AUTH[client_auth])
     if client_auth != "none":
         _name_authorities(openssl, settings, trusted)
-    return Context(openssl=openssl, trusted=frozenset(trusted))
+    chains = [each.chain for each in identities]
+    return Context(openssl=openssl, trusted=frozenset(trusted), chains=chains)
 
 
 def client_context(settings: SecuritySettings) -> Context:
@@ -77,7 +82,12 @@ def client_context(settings: SecuritySettings) -> Context:
     openssl, identities = SSL.Context(SSL.TLS_CLIENT_METHOD), load_identities(settings)
     trusted = load_trusted(settings)
     _configure(openssl, settings, identities, trusted, SSL.VERIFY_PEER)
-    return Context(openssl=openssl, trusted=frozenset(trusted), check_hostname=bool(settings[key]))
+    return Context(
+        openssl=openssl,
+        trusted=frozenset(trusted),
+        chains=[each.chain for each in identities],
+        check_hostname=bool(settings[key]),
+    )
 
 
 def _configure(
@@ -109,8 +119,7 @@ def _configure(
     store.set_flags(crypto.X509StoreFlags.PARTIAL_CHAIN)  # Java trusts more than roots
     for each in trusted:
         store.add_cert(crypto.X509.from_cryptography(each))
-    has_store = trusted or settings[Keys.ssl_truststore_location]  # which may trust nothing
-    if not has_store and verify_mode != SSL.VERIFY_NONE:
+    if not has_trust_store(settings) and verify_mode != SSL.VERIFY_NONE:
         _trust_the_system(context)
     # OpenSSL keeps the last key of each algorithm, and the first of the store is to win.
     for identity in reversed(identities):
@@ -122,12 +131,7 @@ def _configure(
         except (OSError, SSL.Error, TypeError, *_UNREADABLE) as error:
             reason = describe(error) if isinstance(error, SSL.Error) else error
             sentence = f"the key and certificate cannot be used: {reason}"
-            raise settings.error(_key_source(settings), sentence) from error
-
-
-def _key_source(settings: SecuritySettings) -> Key[str | None]:
-    inline = Keys.ssl_keystore_key
-    return inline if settings[inline] else Keys.ssl_keystore_location
+            raise settings.error(key_source(settings), sentence) from error
 
 
 def _trust_the_system(context: SSL.Context) -> None:

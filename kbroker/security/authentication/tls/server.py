@@ -1,11 +1,9 @@
-"""The TLS settings of one listener, and the checks for replacing them (Kafka's SslFactory)."""
+"""The TLS settings of one listener."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
-
-from cryptography import x509
 
 from kbroker.common.security.principal import ANONYMOUS, Principal
 from kbroker.config import BrokerConfig as Keys
@@ -13,11 +11,12 @@ from kbroker.security.authentication.errors import AuthenticationError, TlsError
 from kbroker.security.authentication.settings import SecuritySettings
 
 from .contexts import server_context
-from .hosts import extension
 from .names import PrincipalRules, distinguished_name
 from .stores import load_identities
 
 if TYPE_CHECKING:
+    from cryptography import x509
+
     from .session import Context
 
 _HANDSHAKE_ROUNDS: Final = 4  # enough for TLS 1.2 and 1.3
@@ -41,9 +40,6 @@ class TlsServer:
         self._client_auth = own[Keys.ssl_client_auth]
         self.context = server_context(settings, identities, self._client_auth)
         self._settings = settings
-        waivers = Keys.ssl_allow_dn_changes, Keys.ssl_allow_san_changes
-        self._waived = {each.name for each in waivers if settings[each]}
-        self._certificate = identities[0].chain[0]
         try:
             self._rules = PrincipalRules(settings[Keys.ssl_principal_mapping_rules])
         except ValueError as error:
@@ -72,25 +68,16 @@ class TlsServer:
             ) from error
         return Principal(self._rules.apply(name))
 
-    def check_replacement(self, new: TlsServer) -> None:
-        """Raise ConfigError if the new certificate has another subject or lacks a host name."""
-        before, after = self._certificate, new._certificate
-        for is_changed, what, waiver in (
-            (before.subject != after.subject, "has another subject", Keys.ssl_allow_dn_changes),
-            (
-                not _alternative_names(before) <= _alternative_names(after),
-                "lacks a subject alternative name",
-                Keys.ssl_allow_san_changes,
-            ),
-        ):
-            if is_changed and waiver.name not in self._waived:
-                raise new._settings.error(
-                    Keys.ssl_keystore_location,
-                    f"the new certificate {what}, and {waiver.name} is false",
-                )
-
     def check_client(self, client: Context) -> None:
         """Raise ConfigError unless a client with this context can complete a handshake."""
+        if failure := self.try_handshake(client):
+            raise self._settings.error(
+                Keys.ssl_truststore_location,
+                f"brokers with these key and trust stores cannot connect to each other: {failure}",
+            )
+
+    def try_handshake(self, client: Context) -> TlsError | None:
+        """Return why a client with this context cannot complete a handshake, or None if it can."""
         # Only the chain can be verified here, since other brokers have other host names.
         ends = replace(client, check_hostname=False).connect(""), self.context.accept()
         try:
@@ -99,11 +86,5 @@ class TlsServer:
                 if output := end.take_output():
                     other.feed(output)
         except TlsError as error:
-            raise self._settings.error(
-                Keys.ssl_truststore_location,
-                f"brokers with these key and trust stores cannot connect to each other: {error}",
-            ) from error
-
-
-def _alternative_names(certificate: x509.Certificate) -> set[x509.GeneralName]:
-    return set(extension(certificate, x509.SubjectAlternativeName) or ())
+            return error
+        return None

@@ -39,6 +39,7 @@ class Context:
 
     openssl: SSL.Context
     trusted: frozenset[x509.Certificate]
+    chains: list[list[x509.Certificate]]  # of its own keys
     check_hostname: bool = False
 
     def accept(self) -> Session:

@@ -106,6 +106,19 @@ def load_trusted(settings: SecuritySettings) -> list[x509.Certificate]:
     return found
 
 
+def has_trust_store(settings: SecuritySettings) -> bool:
+    """Return True if a trust store is configured, even one that trusts nothing."""
+    return bool(
+        settings[Keys.ssl_truststore_location] or settings[Keys.ssl_truststore_certificates]
+    )
+
+
+def key_source(settings: SecuritySettings) -> TextKey:
+    """Return the config key to name in an error about the key store."""
+    inline = Keys.ssl_keystore_key
+    return inline if settings[inline] else Keys.ssl_keystore_location
+
+
 def _nothing_trusted(settings: SecuritySettings, reason: str) -> NothingTrusted:
     name = settings.name(Keys.ssl_truststore_location)
     return NothingTrusted(f"The store in {name} trusts no certificate, as in Java: {reason}.")

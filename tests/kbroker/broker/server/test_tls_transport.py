@@ -156,7 +156,7 @@ def renegotiating(method, case):
     context.set_max_proto_version(SSL.TLS1_2_VERSION)
     context.use_certificate(own.certificate)
     context.use_privatekey(own.key)
-    return Context(openssl=context, trusted=frozenset([root]))
+    return Context(openssl=context, trusted=frozenset([root]), chains=[])
 
 
 async def asked_to_renegotiate():

@@ -27,6 +27,10 @@ PASSWORD = "open sesame"
 SCRAM = "SCRAM-SHA-256"
 MECHANISMS = tuple(LOGIN_MODULES)
 ADDRESS = ("broker", 9092)
+UNSECURED_HANDLER = (
+    "org.apache.kafka.common.security.oauthbearer.internals.unsecured."
+    "OAuthBearerUnsecuredValidatorCallbackHandler"
+)
 CA = Authority()
 TRUST = {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": CA.certificate}
 
@@ -58,7 +62,9 @@ def broker_keys(protocol):
         "listener.name.in.plain.sasl.jaas.config": jaas(
             "PLAIN", user_alice=PASSWORD, user_bob=PASSWORD
         ),
-        "listener.name.in.oauthbearer.sasl.jaas.config": jaas("OAUTHBEARER"),
+        "listener.name.in.oauthbearer.sasl.jaas.config": jaas(
+            "OAUTHBEARER", unsecuredValidatorPrincipalClaimName="sub"
+        ),
         "kbroker.scram.users": f"{SCRAM}=[name=alice,password={PASSWORD}]",
         "delegation.token.secret.key": "token sesame",
         **identity("CN=broker", ["broker"]),

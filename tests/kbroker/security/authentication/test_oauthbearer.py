@@ -19,12 +19,26 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed448, rsa
 from jwt.utils import base64url_encode
 
 from kbroker.broker.node.errors import StartupError
+from kbroker.broker.node.security.authentication import NodeAuthentication
 from kbroker.client.errors import AuthenticationFailed
+from kbroker.config import BrokerConfig, ConfigError
 from kbroker.security.authentication.sasl.unsecured_tokens import unsecured_token
 from kbroker.security.authentication.sides import client_security
 from tests.kbroker.broker.context import TrioClock
 
-from .secured_broker import CA, claims, jaas, jwks, login, running, signed, signed_with, signing_key
+from .secured_broker import (
+    CA,
+    UNSECURED_HANDLER,
+    broker_keys,
+    claims,
+    jaas,
+    jwks,
+    login,
+    running,
+    signed,
+    signed_with,
+    signing_key,
+)
 
 
 def validating(url):
@@ -179,6 +193,27 @@ async def test_a_coordinate_may_lack_its_leading_zero_or_have_a_sign_byte(tmp_pa
         assert await is_accepted(rig, tmp_path, signed_with(content, key, "ES256"))
 
 
+async def test_of_two_keys_with_one_id_and_algorithm_only_the_first_verifies(tmp_path, caplog):
+    public = jwt.algorithms.RSAAlgorithm.to_jwk(rsa_key(2048).public_key(), as_dict=True)
+    async with with_jwks_file(tmp_path) as (rig, publish, content):
+        publish(entry("first"), entry("second", kid="first"), public | {"kid": "first"})
+        assert await is_accepted(rig, tmp_path, signed(content))
+        assert not await is_accepted(rig, tmp_path, signed(content, "second"))
+        token = signed_with(content, rsa_key(2048), "RS256", {"kid": "first"})
+        assert await is_accepted(rig, tmp_path, token)
+    assert "'first' has the id of an earlier key" in caplog.text
+
+
+@pytest.mark.parametrize("line_end", ["\n", "\r\n"])
+@pytest.mark.parametrize("width", [64, 76])
+async def test_a_modulus_may_be_wrapped_into_lines(tmp_path, width, line_end):
+    public = jwt.algorithms.RSAAlgorithm.to_jwk(rsa_key(2048).public_key(), as_dict=True)
+    lines = (public["n"][at : at + width] + line_end for at in range(0, len(public["n"]), width))
+    async with with_jwks_file(tmp_path) as (rig, publish, content):
+        publish(public | {"n": "".join(lines)})
+        assert await is_accepted(rig, tmp_path, signed_with(content, rsa_key(2048), "RS256"))
+
+
 async def test_each_skipped_key_is_logged_once_with_the_reason(tmp_path, caplog):
     caplog.set_level("INFO", "kbroker.authentication")
     skipped = [entry("a", x="AA"), entry("b", alg="ES384"), entry("c", use="enc"), {"kty": "oct"}]
@@ -241,6 +276,7 @@ async def test_unusable_entries_of_a_jwks_do_not_stop_a_rotation(tmp_path):
         (2048, {"key_ops": ["encrypt"]}, False),
         (2048, {"key_ops": ["wrapKey"]}, False),
         (2048, {"key_ops": None, "use": None, "alg": None}, True),
+        (2048, {"alg": ""}, True),
         (2048, {"use": "enc"}, False),
     ],
 )
@@ -270,6 +306,29 @@ async def test_a_broker_does_not_start_with_an_unusable_jwks_file(tmp_path, cont
         async with running("SASL_PLAINTEXT", validating((tmp_path / "jwks").as_uri())):
             pass
     assert "sesame" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("host", "changes", "is_served"),
+    [
+        ("broker", {}, False),
+        ("0.0.0.0", {}, False),
+        ("", {}, False),
+        ("localhost", {}, True),
+        ("127.0.0.2", {}, True),
+        ("[::1]", {}, True),
+        ("", {"sasl.server.callback.handler.class": UNSECURED_HANDLER}, True),
+        ("", {"sasl.jaas.config": jaas("OAUTHBEARER", unsecuredLoginStringClaim_sub="a")}, True),
+    ],
+)
+def test_beyond_loopback_unsigned_tokens_must_be_asked_for(host, changes, is_served):
+    own = {"sasl.jaas.config": jaas("OAUTHBEARER")} | changes
+    keys = broker_keys("SASL_PLAINTEXT") | {"listeners": f"IN://{host}:9092"}
+    keys |= {f"listener.name.in.oauthbearer.{name}": text for name, text in own.items()}
+    keys["advertised.listeners"] = "IN://broker:9092"
+    refusal = pytest.raises(ConfigError, match=f"jwks.endpoint.url.*{UNSECURED_HANDLER}")
+    with nullcontext() if is_served else refusal:
+        NodeAuthentication(BrokerConfig(keys), None, TrioClock())
 
 
 async def test_the_unsecured_validator_checks_the_scope(autojump_clock):

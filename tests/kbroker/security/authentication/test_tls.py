@@ -8,6 +8,7 @@ import random
 import pytest
 import trio
 
+from kbroker.broker.node.errors import StartupError
 from kbroker.broker.server.tls import HANDSHAKE_TIMEOUT_S
 from kbroker.client.errors import AuthenticationFailed, ClientError
 from kbroker.compat.kit import request_for
@@ -186,8 +187,9 @@ async def test_a_certificate_that_only_a_controller_accepted_is_checked_before_i
         assert await set_key(await rig.open(), key, second) is None
         assert f"{waiver} is false" in caplog.text
         assert await rig.name() == "ANONYMOUS"
-    async with running("SSL", settings, rig.machine) as rig:
-        assert await rig.name() == "ANONYMOUS"
+    with pytest.raises(StartupError, match=f"{waiver} is false"):
+        async with running("SSL", settings, rig.machine):
+            pass
     async with running("SSL", settings | {waiver: "true"}, rig.machine) as rig:
         with pytest.raises(AuthenticationFailed, match="not trusted"):
             await rig.open()
