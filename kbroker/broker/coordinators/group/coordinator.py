@@ -301,7 +301,7 @@ class GroupCoordinator(GroupAdministration):
         """
         deadline_s = self._runtime.commit_deadline_s()
         indexes = set(await turns.run(converted(group_ids, self.partition_for)))
-        proven: set[GroupPartition] = set()
+        proven: dict[GroupPartition, Proof] = {}
         while proofs := {  # again, since another partition may have been loaded meanwhile
             each: self._runtime.prove(each, PROOF_RECORD)
             for each in self._runtime.loaded_partitions()
