@@ -70,6 +70,8 @@ class LeaderCheck:
             self._check_own_epoch()
         if reply.batches or reply.diverging is not None or reply.snapshot is not None:
             self._note_compared(reply)
+        elif 0 <= reply.high_watermark < self._log_state.committed_end:
+            raise LostMetadata(f"its log ends at offset {self._log.end_offset - 1}")
 
     def admits(self, reply: FetchReply) -> bool:
         """Return False if the response may come from another process than the comparison did."""

@@ -15,7 +15,7 @@ from kbroker.controller.raft.effects import (
     SnapshotStored,
     Unwritten,
 )
-from kbroker.controller.raft.log import LogPosition, SnapshotId
+from kbroker.controller.raft.log import LogPosition, LostMetadata, SnapshotId
 from kbroker.controller.raft.messages import (
     Fetch,
     FetchedBatch,
@@ -368,3 +368,14 @@ def test_snapshot_chunks_reset_the_followers_fetch_timeout() -> None:
         follows.now_ms += RaftConfig().fetch_timeout_ms - 1
         follows.hear(FetchSnapshot, 2, chunk(follows, SNAPSHOT, position, b"x"))
     assert isinstance(follows.node.role, Follower)
+
+
+def test_an_observer_refuses_an_idle_leader_that_lacks_only_its_last_committed_record() -> None:
+    log = log_of((5, 3))
+    log.committed_at_start = 3
+    observer = LoneNode(stored=ElectionState(5, 2), log=log, key=ReplicaKey(9))
+    assert observer.sent(Fetch, 2).offset == 2
+    observer.hear(Fetch, 2, FetchReply(observer.known(2)))  # it has no high watermark yet
+    assert observer.sent(Fetch, 2).offset == 2
+    with pytest.raises(LostMetadata, match="ends at offset 2"):
+        observer.hear(Fetch, 2, FetchReply(observer.known(2), high_watermark=2))
