@@ -8,8 +8,9 @@ import trio
 from kbroker.broker.node.errors import BrokerStopped
 from tests.sim.simulator.cluster import DATA, simulate
 
-from .replicated import TOPIC, create_on, fetch, led, produce, records_in
+from .replicated import TOPIC, create_on, fetch, in_sync, led, produce, records_in, values_of
 from .several import brokers_of, start
+from .test_operator_mistakes import dynamic, format_dynamic
 
 BROKER, CONTROLLER = 1, 2
 METADATA = f"{DATA}/__cluster_metadata-0"
@@ -117,6 +118,47 @@ def test_a_broker_refuses_a_restored_controller_and_the_printed_cure_loses_nothi
         await assert_served(cluster)
 
     run(story)
+
+
+@pytest.mark.parametrize("snapshots_on", [(), (CONTROLLER,), (BROKER, CONTROLLER)])
+def test_the_cure_keeps_the_records_that_a_restored_combined_node_had_led(snapshots_on):
+    """The quorum is dynamic, and the backup is of a node that had stopped cleanly."""
+
+    def settings(node_id):
+        found = dynamic(node_id) | (SMALL_LOG if node_id in snapshots_on else {})
+        if node_id == CONTROLLER:
+            listeners = f"PLAINTEXT://node2:9092,{found['listeners']}"
+            found |= {"process.roles": "broker,controller", "listeners": listeners}
+        return found
+
+    async def story(cluster):
+        broker, combined = cluster.node(BROKER), cluster.node(CONTROLLER)
+        await cluster.ready()
+        await create_on(cluster, [CONTROLLER, BROKER])
+        await trio.sleep(3)
+        await stop(combined)
+        backup = combined.disk.files(DATA)
+        await start(cluster, CONTROLLER)
+        await in_sync(cluster, BROKER, 2)
+        await stop(broker)
+        await start(cluster, BROKER)
+        await in_sync(cluster, BROKER, 2)
+        assert not (await produce(cluster, CONTROLLER, b"kept")).error_code
+        await stop(combined)
+        await stop(broker)
+        replace(combined, DATA, backup)
+        combined.start()
+        broker.start()
+        await assert_refused(broker)
+
+        await stop(combined)
+        replace(combined, DATA, backup)
+        replace(combined, METADATA, broker.disk.files(METADATA))
+        await start(cluster, CONTROLLER, BROKER)
+        await in_sync(cluster, BROKER, 2)
+        assert values_of(broker) == values_of(combined) == [b"kept"]
+
+    simulate(story, nodes=2, settings=settings, prepare=format_dynamic)
 
 
 def test_a_broker_that_lost_power_refuses_a_restored_controller():
