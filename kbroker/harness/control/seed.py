@@ -192,7 +192,7 @@ def read_seed(
             )
         records.setdefault(name, []).append(entry)
     extents = {name: _extent(listed) for name, listed in records.items()}
-    for name in may_be_expired & extents.keys():
+    for name in sorted(may_be_expired & extents.keys()):
         extents[name] = extents[name]._replace(oldest_ms=None)
     described = list(topics.values())
     for name, extent in extents.items():

@@ -66,8 +66,8 @@ async def plant_seed(hub: Hub) -> None:
 
         if notes:  # those of deleted topics would pile up with each reset
             await cluster.refresh(None)
-            for key in notes.keys() - {each.topic_id.hex() for each in cluster.topics.values()}:
-                del notes[key]
+            ids = {each.topic_id.hex() for each in cluster.topics.values()}
+            notes = {key: digest for key, digest in notes.items() if key in ids}
         unwritten = await _unwritten_topics(cluster, seed, notes)
         for topic in unwritten:
             if (extent := seed.extents.get(topic)) is not None:
