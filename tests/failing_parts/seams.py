@@ -58,7 +58,12 @@ NO_SEAMS: Final = {
 # Records in the log are being replayed, and can no longer be refused.
 _REPLAYS: Final = {
     each.__qualname__
-    for each in (MetadataImage.apply, GroupShard.replay, TransactionShard.replay_written)
+    for each in (
+        MetadataImage.apply,
+        GroupShard.replay,
+        GroupShard.replay_written,
+        TransactionShard.replay_written,
+    )
 }
 # The attributes that show which part an object concerns.
 _ATTRIBUTES: Final = (
