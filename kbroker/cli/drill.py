@@ -260,7 +260,9 @@ def _choose_example(arguments: argparse.Namespace) -> None:
     os.chdir(chosen.folder)
     put_python_on_path()
     arguments.options = example.OPTIONS_FILE
-    arguments.only = arguments.only or [chosen.drill]
+    if not arguments.only:
+        arguments.only = [chosen.drill]
+        arguments.patience = arguments.patience or example.PATIENCE_S
     print(f"In {chosen.folder}, drilling {chosen.subject} with {names_text(arguments.only)}:")
 
 

@@ -10,7 +10,7 @@ from .events.proof import INHERITED
 from .faults.scenarios import Scenario
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
     from .events.observations import Observations
     from .report_types import DrillFinding, PromiseName
@@ -24,7 +24,7 @@ BROKEN: Final = "broken"
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The findings of one round. An error is only a suspicion until a rerun confirms it."""
+    """The findings of one round. An error is a suspicion until it recurs or is evident."""
 
     observed: Observations
     findings: Sequence[DrillFinding] = ()  # errors first, and among them the worst harm
@@ -37,6 +37,9 @@ class Verdict:
     # from this verdict's.
     other_rounds: Sequence[Verdict] = ()
     account: Account = field(default_factory=dict)  # empty until the start has ended
+    # The rules of its errors that slowness cannot explain, so that they need not recur.
+    evident: Collection[str] = ()
+    is_beside_others: bool = False  # another job has run during its start
     is_interim: bool = False  # its failure is confirmed, and is still being reduced
 
     @property

@@ -1,11 +1,12 @@
 """Coordinates the parallel workers of `--jobs`, and lets one of them run alone.
 
-Each worker, or job, runs its own copy of the service. A failure counts only if it has also happened
-while no other job was running, so that no other job can be its cause.
+Each worker, or job, runs its own copy of the service. A failure is confirmed while no other job is
+running, so that no other job can be its cause.
 """
 
 from __future__ import annotations
 
+import math
 from contextlib import asynccontextmanager, contextmanager
 from itertools import count
 from typing import TYPE_CHECKING, Final
@@ -81,6 +82,12 @@ class Turns:
                 yield scope
         finally:
             del self._giving_way[job]
+
+    def hold_on(self) -> None:
+        """Let this worker's `giving_way` block, if it is in one, run to its end."""
+        if (job := trio.lowlevel.current_task()) in self._giving_way:
+            scope, _ = self._giving_way[job]
+            scope.deadline, self._giving_way[job] = math.inf, (scope, math.inf)
 
     def note_failed_start(self) -> None:
         if not self._is_alone:

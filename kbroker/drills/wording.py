@@ -261,10 +261,12 @@ def harm_clause(finding: DrillFinding) -> str:
 
 
 def confirmation_of(drill: DrillResult) -> str:
-    """Say in how many reruns a failure was reproduced, or return "" if in none."""
-    if not drill.failures:
+    """Say in how many reruns a failure was reproduced, or return "" if there is nothing to say."""
+    if not (drill.failures or (drill.repeats and drill.result == "failed")):
         return ""
     repeats = count_text(drill.repeats, "rerun")
+    if not drill.failures:
+        return f"It did not recur in {repeats} on a fresh service, so it may be a rare race."
     return f"It failed again in {drill.failures} of {repeats} on a fresh service."
 
 

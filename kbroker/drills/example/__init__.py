@@ -17,6 +17,7 @@ OPTIONS_FILE: Final = "drill.toml"
 FILES: Final = ("billing.py", "orders.jsonl", OPTIONS_FILE)
 DRILL: Final = "crash-after-commit"  # a whole search would find the bug too, but takes minutes
 SYSTEM_DRILL: Final = "orders:commit+reset+sigkill"
+PATIENCE_S: Final = 15.0  # for those two drills, whose loss is otherwise waited out for a minute
 
 
 class Example(NamedTuple):

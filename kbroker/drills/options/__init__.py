@@ -203,8 +203,8 @@ class Options:
         "--patience SECONDS",
         Seconds(),
         "the timeout for the service to start, and to make progress before it counts as "
-        "stuck (default: 60); twice the time of the run without faults is added. If given, it is "
-        "also the wait for a missing result (default: 15)",
+        "stuck (default: 60); twice the time of the run without faults is added. It is also "
+        "the wait for a missing result (default: 60, and 15 in a rerun)",
     )
     encode_seed: Callable[[Seed], Seed] | None = None  # a service's seed is encoded for each copy
     # Failures that run with the essential faults. Each is a scenario's name, or several with

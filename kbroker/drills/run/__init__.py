@@ -11,6 +11,6 @@
 4. `rounds/observation.py` sums up the round as `Observations`. The judge gets those, and the
    input and results in the `Ledger`.
 
-After the last scenario on these brokers, `round_runner.conclude` waits for late results and stops
-the service.
+After the last scenario on these brokers, `round_runner.conclude` waits for late results, and
+`stop_services` stops the service.
 """

@@ -161,7 +161,7 @@ class Reproduction:
         Its errors become warnings, or a note if the service turns out to be only slow: on a busy
         machine they may have been a rare bug. `until` says what has cut the reruns short.
         """
-        if self.slow is None:
+        if self.slow is None or self.suspect.evident:
             return unconfirmed(replace(self.suspect, repeats=self._passes), until, self._sightings)
         first, scenario = self.suspect.errors[0], self.suspect.observed.scenario
         passed, slow_s = self.slow

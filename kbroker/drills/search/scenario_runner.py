@@ -12,9 +12,16 @@ import trio
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_round, judge_start
-from kbroker.drills.plan.waiting import Limits, limits_of
+from kbroker.drills.old_words import DUPLICATED
+from kbroker.drills.plan.waiting import PATIENCE_S, Limits, limits_of
 from kbroker.drills.round_verdicts import Verdict
-from kbroker.drills.run.rounds.round_runner import conclude, is_fit_to_go_on, run_round
+from kbroker.drills.run.rounds.round_runner import (
+    conclude,
+    is_fit_to_go_on,
+    run_round,
+    stop_services,
+    wait_out,
+)
 from kbroker.drills.run.system.system_start import start_system
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 
@@ -22,7 +29,7 @@ from .baseline_run import learn_varying_fields
 from .reproducing import Rerun
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Collection, Iterable, Sequence
+    from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
 
     from kbroker.drills.events.observations import Observations
     from kbroker.drills.faults.scenarios import Scenario
@@ -30,6 +37,8 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.services.description import System
     from kbroker.drills.run.system.live_system import LiveSystem
+
+    AtLoss = Callable[["Rounds", Sequence[Verdict]], Awaitable[None]]
 
 EXTRA_BASELINE_ROUNDS_MAX: Final = 3  # that show whether a wrong field only varies with time
 SLOW_MARGIN: Final = 1.5  # times the longest silence from which the service has recovered
@@ -48,6 +57,7 @@ class Rounds:
         self._observations: list[Observations] = []
         self._lacking: set[int] = set()  # the rounds that ended without all their results
         self._stopped_s = math.inf  # when the service was stopped
+        self._is_waited_out = False  # results that are still missing can no longer come
         self.can_go_on = True
         self.verdicts: list[Verdict] = []  # the final ones, which `judge_finally` sets
         self.has_late_results = False  # a round's missing results have all come after its end
@@ -85,10 +95,23 @@ class Rounds:
         limits = zip(last.limits, thorough, self._live.limits, strict=True)
         last.limits = Limits(*(own + long - short for own, long, short in limits))
 
-    async def conclude(self) -> None:
-        """Wait for any output that is still missing, and stop the service."""
+    async def conclude(self, at_loss: AtLoss | None = None) -> None:
+        """Wait for any output that is still missing, and stop the service.
+
+        If results are missing before the stop, `at_loss` gets the verdicts so far.
+        """
         self._observations = await conclude(self._live, self._observations)
+        differences = self._differences(self._live.ledger.pages.values())
+        if at_loss is not None and any(each.missing for each in differences.values()):
+            await at_loss(self, self._judged())
+        self._observations = await stop_services(self._live, self._observations)
         self._stopped_s = trio.current_time()
+
+    async def wait_out(self) -> None:
+        """Wait the whole patience for missing results, so that a loss need not recur to count."""
+        system = self._system
+        patience_s = (system.options.patience_s or PATIENCE_S) + system.profile.pace.start_s
+        self._is_waited_out = await wait_out(self._live, self._observations, patience_s)
 
     def has_wrong_results(self) -> bool:
         """Return True if a field of any output differs from the baseline run's.
@@ -102,8 +125,27 @@ class Rounds:
         """Judge each scenario again, now with its late output, and set `self.verdicts`."""
         differences = self._differences(self._live.ledger.pages.values())
         self.has_late_results = any(not differences[each].missing for each in self._lacking)
+        self.verdicts = [
+            replace(each, evident=self._evident(each, differences[each.observed.number]))
+            for each in self._judged()
+        ]
+
+    def _judged(self) -> list[Verdict]:
         start = self._observed(self._observations)
-        self.verdicts = judge_start(self._system.options, self._reference, start)
+        return judge_start(self._system.options, self._reference, start)
+
+    def _evident(self, verdict: Verdict, own: Differences) -> tuple[str, ...]:
+        """Return the rules of a round's errors that neither slowness nor the time can explain."""
+        if self._observations[-1].results_failures:
+            return ()
+        # Beside a wrong result, a missing or a duplicated one may be a field that varies with time.
+        is_plain = not (own.wrong or own.additional or own.other_extra)
+        has_ids = self._live.ledger.separates_copies
+        found = {
+            "lost": self._is_waited_out and not own.wrong,
+            DUPLICATED: is_plain and has_ids and not own.missing,
+        }
+        return tuple(each.rule for each in verdict.errors if found.get(each.rule))
 
     def _differences(self, pages: Iterable[Page]) -> dict[int, Differences]:
         return self._reference.expected_results.differences_by_round(
@@ -153,7 +195,9 @@ class ScenarioRunner:
         self.has_late_results = False  # if so, a missing result is no reason to end a start early
 
     @asynccontextmanager
-    async def start(self, first: Scenario, *, is_thorough: bool = False) -> AsyncIterator[Rounds]:
+    async def start(
+        self, first: Scenario, *, is_thorough: bool = False, at_loss: AtLoss | None = None
+    ) -> AsyncIterator[Rounds]:
         """Run the service during the block, on the brokers that the scenario `first` needs.
 
         After the block, the service is stopped and the rounds have their final verdicts. Raises
@@ -165,7 +209,7 @@ class ScenarioRunner:
         async with start_system(system, limits, nodes=nodes, settings=settings) as live:
             rounds = Rounds(system, live, self._detailed)
             yield rounds
-            await rounds.conclude()
+            await rounds.conclude(at_loss)
         if self._extra_baseline_rounds < EXTRA_BASELINE_ROUNDS_MAX and rounds.has_wrong_results():
             self._extra_baseline_rounds += 1
             await learn_varying_fields(system)

@@ -17,12 +17,14 @@ import trio
 
 from kbroker.drills.accepting.matching import spoils
 from kbroker.drills.accepting.rechecking import scenarios_to_recheck
+from kbroker.drills.bug_keys import bug_of
 from kbroker.drills.round_verdicts import FinalVerdicts
 from kbroker.harness.control.link import plain_nursery
 
 from .agenda import Agenda
 from .budget import Budget
 from .confirmer import INTERRUPTED, Confirmer
+from .evident import fail_evident, is_diagnosed
 from .reproducing import unconfirmed
 from .scenario_runner import ScenarioRunner
 from .suspicions import Suspicions
@@ -31,6 +33,7 @@ from .worklog import Worklog
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
+    from kbroker.drills.bug_keys import BugKey
     from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.plan.schedule import Schedule
     from kbroker.drills.round_verdicts import Verdict
@@ -57,7 +60,7 @@ class Search:
         Scenarios in `detailed` keep their event timeline for the report even if they pass.
         `on_verdict` is called with a scenario whenever its verdict is added or changed.
         """
-        self.verdicts = FinalVerdicts()  # each error in them has been confirmed
+        self.verdicts = FinalVerdicts()  # each error in them is confirmed or evident
         # The user's kept sequences of scenarios that have not been run in full, each with the
         # reason once it has been tried.
         self.missed_histories = {tuple(each): "" for each in schedule.histories}
@@ -66,6 +69,8 @@ class Search:
         self._histories = deque(self.missed_histories)
         self._suspected: deque[Verdict] = deque()  # the first is being confirmed
         self._retried: Counter[Scenario] = Counter()  # how often each was put back after a miss
+        # The losses that a start has given the whole patience, and whether it ran alone.
+        self._waited_out: set[tuple[BugKey, bool]] = set()
         # The rounds that await their final verdict, by their scenario and those before it. An
         # interrupted run reports them without reruns.
         self._unsettled: dict[tuple[Scenario, ...], Verdict] = {}
@@ -107,6 +112,8 @@ class Search:
                     for _ in range(options.jobs):
                         jobs.start_soon(self._work)
                 await self._recheck_accepted()
+            for scenario in fail_evident(self.verdicts, seem_separate=options.chooses_jobs):
+                self._on_verdict(scenario)
         finally:
             for (scenario, *earlier), verdict in list(self._unsettled.items()):
                 final = self._confirmer.without_reruns(verdict, INTERRUPTED)
@@ -221,7 +228,19 @@ class Search:
         """
         turns, has_recurred = self._system.turns, self._suspicions.has_recurred
         is_thorough, overlaps = self._is_last_chance(scenarios[0]), turns.overlaps
-        async with self._scenario_runner.start(scenarios[0], is_thorough=is_thorough) as rounds:
+        losses: set[tuple[BugKey, bool]] = set()
+
+        async def at_loss(rounds: Rounds, so_far: Sequence[Verdict]) -> None:
+            is_alone = turns.overlaps == overlaps
+            if not (is_rerun and is_alone):
+                losses.update(self._new_losses(so_far, is_alone=is_alone) - self._waited_out)
+            if losses:
+                self._waited_out |= losses
+                turns.hold_on()
+                await rounds.wait_out()
+
+        start = self._scenario_runner.start(scenarios[0], is_thorough=is_thorough, at_loss=at_loss)
+        async with start as rounds:
             for scenario in scenarios:
                 if rounds.can_go_on:
                     verdict = await self._run_round(rounds, scenario)
@@ -237,10 +256,28 @@ class Search:
             if is_rerun := has_recurred(verdict) and verdict.observed.end == "finished":
                 rounds.extend_last_wait()
         self._worklog.end()
+        is_alone = turns.overlaps == overlaps
+        verdicts = [replace(each, is_beside_others=not is_alone) for each in rounds.verdicts]
+        evident = [each for each in verdicts if "lost" in each.evident]
+        sure = {bug for bug, _ in self._new_losses(evident, is_alone=is_alone)}
+        self._waited_out -= {each for each in losses if each[0] not in sure}
         # A second sighting counts as a failed rerun, if it has waited as long and has run alone.
-        if is_rerun and turns.overlaps == overlaps:
-            return [replace(each, failures=int(has_recurred(each))) for each in rounds.verdicts]
-        return rounds.verdicts
+        if is_rerun and is_alone:
+            return [replace(each, failures=int(has_recurred(each))) for each in verdicts]
+        return verdicts
+
+    def _new_losses(
+        self, verdicts: Sequence[Verdict], *, is_alone: bool
+    ) -> set[tuple[BugKey, bool]]:
+        """Return the unconfirmed losses that could count without recurring. See `evident.py`."""
+        return {
+            (bug_of(each.observed, error), is_alone)
+            for each in verdicts
+            for error in each.errors
+            if error.rule == "lost"
+            if is_alone or self._system.options.chooses_jobs or is_diagnosed(error)
+            if error not in [known for known, _ in self._suspicions.known_errors(each)]
+        }
 
     async def _run_round(self, rounds: Rounds, scenario: Scenario) -> Verdict:
         """Run one scenario, keep its provisional verdict, and tell the budget how long it took."""
@@ -340,7 +377,8 @@ class Search:
         self._suspicions.doubts.clear()
         for each in reversed(list(self._suspected)):
             observed = each.observed
-            if observed.scenario not in self._essential:  # those always get their reruns
+            # The essential ones always get their reruns.
+            if observed.scenario not in self._essential and not each.evident:
                 self._suspected.remove(each)
                 self._unsettled.pop((observed.scenario, *observed.earlier), None)
                 self._suspicions.note_cleared(observed.scenario)

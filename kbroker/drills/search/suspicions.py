@@ -1,7 +1,8 @@
 """Decides which failed scenarios are rerun, and what follows from their reruns. It does no I/O.
 
 A single failure is only a suspicion, since a busy machine or a parallel job may have caused it. It
-fails the run once a fresh service shows it again, in any scenario. Each bug is confirmed only once.
+fails the run once a fresh service shows it again, in any scenario, or if it is evident by itself
+(`evident.py`). Each bug is confirmed only once.
 
 Reruns may exceed the time budget for scenarios that every run must try, whose outcome must not
 depend on it. They may also for each new kind of error, so that a loss does not stay a warning

@@ -70,7 +70,7 @@ async def run_round(
 
 
 async def conclude(live: LiveSystem, rounds: Sequence[Observations]) -> list[Observations]:
-    """Check that the service still works after all scenarios, await late results, and stop it.
+    """Check that the service still works after all scenarios, and await late results.
 
     Returns `rounds`, the observations for each scenario, updated with what was seen meanwhile. A
     fault can break a service in a way that only later input shows. So extra input follows the last
@@ -83,6 +83,27 @@ async def conclude(live: LiveSystem, rounds: Sequence[Observations]) -> list[Obs
         rounds = [*rounds[:-1], await _with_another_copy(live, rounds[-1])]
     if has_passed or not lacks_results:
         rounds = await _wait_for_results(live, rounds)
+    live.ledger.end_round(live.round.number)  # with the results that have come late
+    return list(rounds)
+
+
+async def wait_out(live: LiveSystem, rounds: Sequence[Observations], patience_s: float) -> bool:
+    """Give missing results the whole patience, after `conclude`. Raises ClientError.
+
+    Returns True if the service has had no input left, and the results can no longer come.
+    """
+    if not _awaits_results(live, rounds[-1]):
+        return False
+    if live.ledger.separates_copies and live.feeder.is_idle:
+        await _feed_unjudged(live)  # a result may wait in a store for a full batch or window
+    live.round.limits = Limits(*(max(each, patience_s) for each in live.round.limits))
+    await _wait_for_results(live, rounds)
+    end, state = live.progress.end, live.progress.state
+    return end in ("finished", "stuck") and state.is_drained and not state.is_rebalancing
+
+
+async def stop_services(live: LiveSystem, rounds: Sequence[Observations]) -> list[Observations]:
+    """Stop the services and read their results once more. Return the updated `rounds`."""
     may_come = _awaits_results(live, rounds[-1]) and not _counting(live)().is_complete
     await live.stop(may_hurry=not may_come)
     return [*rounds[:-1], replace(rounds[-1], results_failures=dict(live.lines.failures))]

@@ -5,12 +5,14 @@ import os
 import signal
 import socket
 import sys
+import threading
 import time
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 FLAGS = set(sys.argv[1:])
 SERVERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+IS_RESTARTED = os.path.exists("running")  # its predecessor was killed
 stopping = []
 
 
@@ -96,6 +98,11 @@ def handle(consumer, producer, message):
         done = [TopicPartition(message.topic(), message.partition(), message.offset() + 1)]
         producer.send_offsets_to_transaction(done, consumer.consumer_group_metadata())
         producer.commit_transaction()
+    elif "race" in FLAGS and IS_RESTARTED and not os.path.exists("raced"):
+        open("raced", "x").close()  # so that no rerun shows it
+        commit(consumer, message)
+        if "late" in FLAGS:
+            threading.Timer(20, bill, (producer, message)).start()
     elif "commit-first" in FLAGS:
         commit(consumer, message)
         bill(producer, message)
@@ -110,6 +117,8 @@ def main():
     servers = [socket.create_server(("127.0.0.1", each)) for each in ports]
     consumer, producer = make_consumer(), make_producer()
     consumer.subscribe(["orders"])
+    if "race" in FLAGS:
+        open("running", "w").close()
     while not stopping:
         message = consumer.poll(0.05)
         if message is not None and not message.error():
@@ -118,6 +127,8 @@ def main():
             consumer = replace_without_leaving(consumer)
     producer.flush()
     consumer.close()
+    if "race" in FLAGS:
+        os.remove("running")
     for each in servers:
         each.close()
 

@@ -42,7 +42,7 @@ class World:
     """A service that loses the second of three orders in the scenarios that `loses` accepts."""
 
     def __init__(self, monkeypatch):
-        for name in ("start_system", "run_round", "conclude"):
+        for name in ("start_system", "run_round", "conclude", "wait_out", "stop_services"):
             monkeypatch.setattr(scenario_runner, name, getattr(self, name))
         self.books, self.starts, self.nodes = Books(), [], []
         self.open_count = 0
@@ -51,6 +51,8 @@ class World:
         self.findings = lambda name: []
         self.round_s, self.interrupted_at_s = 1, float("inf")
         self.delay_s = None  # after which a lost result comes after all
+        # Without it, the service has input left at each loss, which then counts only if it recurs.
+        self.can_wait_out, self.waits_s = False, []
 
     @asynccontextmanager
     async def start_system(self, system, limits, *, nodes, settings):
@@ -67,6 +69,7 @@ class World:
         live.names.append(name := str(scenario))
         self.books.ledger = live.ledger
         _, orders = self.books.open()
+        self.orders = orders
         if self.loses(name):
             live.late.append(orders.pop(1))
         self.books.add(*map(invoice, orders))
@@ -80,6 +83,17 @@ class World:
             for each in live.late:
                 live.ledger.add(invoice(each))
             live.ledger.end_round(len(rounds))
+        return rounds
+
+    async def wait_out(self, live, rounds, patience_s):
+        self.waits_s.append(patience_s)
+        if self.can_wait_out:
+            await trio.sleep(min(patience_s, self.delay_s or patience_s))
+            live.limits = live.limits._replace(late_s=patience_s)
+            await self.conclude(live, rounds)
+        return self.can_wait_out
+
+    async def stop_services(self, live, rounds):
         return rounds
 
     async def run(
@@ -103,7 +117,8 @@ class World:
 
         def on_verdict(scenario):
             verdict = made.verdicts[scenario]
-            assert not verdict.errors or verdict.failures or verdict.same_as, "it is unconfirmed"
+            is_sure = verdict.failures or verdict.same_as or verdict.evident
+            assert is_sure or not verdict.errors, "it is unconfirmed"
             told.add(scenario)
             if verdict.errors:
                 self.reported_s.setdefault(str(scenario), trio.current_time())

@@ -12,6 +12,7 @@ import pytest
 
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
+from kbroker.drills.wording import confirmation_of
 from kbroker.testing import BrokerFailed, drill
 from tests.kit.processes import WITH_ENVIRONMENT, processes, processes_with
 
@@ -103,6 +104,19 @@ def test_output_that_is_not_flushed_before_the_commit_is_lost(drilled):
     lost = drilled("no-flush", "crash-during-write")["crash-during-write"].findings[0]
     assert (lost.rule, lost.level) == ("lost", "error")
     assert "flush" in lost.fix
+
+
+@pytest.mark.full
+def test_a_loss_that_does_not_recur_fails_and_the_report_says_so(drilled):
+    result = drilled("race", "idle+sigkill", patience=8)["idle+sigkill"]
+    assert (result.result, rules(result), result.failures) == ("failed", ["lost"], 0)
+    assert "did not recur in 3 reruns" in confirmation_of(result)
+
+
+@pytest.mark.full
+def test_a_result_that_is_later_than_a_rerun_waits_is_no_loss(drilled):
+    result = drilled("race late", "idle+sigkill")["idle+sigkill"]
+    assert (result.result, rules(result), Path("raced").exists()) == ("ok", [], True)
 
 
 @pytest.mark.full

@@ -23,6 +23,7 @@ def _without_brokers(monkeypatch):
 async def last_verdict(live, observed):
     """Return why the round is not reached, and the rule and the count of each finding."""
     (observed,) = await round_runner.conclude(live, [observed])
+    (observed,) = await round_runner.stop_services(live, [observed])
     verdict = judged(live, observed)
     return verdict.observed.unreached, [(each.rule, each.count) for each in verdict.findings]
 
@@ -84,6 +85,39 @@ async def test_a_result_that_comes_after_a_lease_is_awaited_only_with_a_given_pa
     observed = await round_runner.run_round(live, scenario("idle+sigkill"))
     assert await last_verdict(live, observed) == (None, found)
     assert trio.current_time() < (45 if patience_s else 25)
+
+
+@pytest.mark.parametrize(
+    ("comes", "is_waited_out", "found"),
+    [
+        (lambda system: False, True, [("lost", 1)]),
+        (lambda system: trio.current_time() > 55, True, []),
+        (lambda system: len(system.orders) > ORDERS, True, []),  # with the next batch
+        (lambda system: setattr(system, "works", bool), False, [("lost", 1)]),  # it stands still
+    ],
+)
+async def test_a_missing_result_is_waited_out_only_while_the_service_has_no_input_left(
+    autojump_clock, comes, is_waited_out, found
+):
+    def release():
+        if held and comes(system):
+            add(held.pop())
+
+    def add_or_hold(output):
+        live.ledger.add = add
+        held.append(output)
+
+    system, held = Scripted(), []
+    live, add = system.live, system.live.ledger.add
+    live.ledger.add = add_or_hold
+    rounds = [await round_runner.run_round(live, scenario("idle+sigkill"))]
+    rounds = await round_runner.conclude(live, rounds)
+    assert len(system.orders) == ORDERS
+    system.on_look = release
+    assert await round_runner.wait_out(live, rounds, 60) == is_waited_out
+    (observed,) = await round_runner.stop_services(live, rounds)
+    assert [(each.rule, each.count) for each in judged(live, observed).findings] == found
+    assert trio.current_time() >= 60 or not found
 
 
 async def test_no_further_copy_comes_if_its_results_could_not_be_told_apart(autojump_clock):
