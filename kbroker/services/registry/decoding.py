@@ -4,8 +4,8 @@ The schema id precedes the payload or is in a header. It is a zero byte and a 4-
 a header, a byte of 1 and a 16-byte GUID. For Protobuf, the indexes of the message follow it.
 
 Avro's local and nanosecond timestamps, and times outside the years 1 to 9999, become numbers. For
-Protobuf, a hyphen in a name becomes `_`, proto2 groups are skipped, and a schema that repeats a
-field's number or name cannot be used.
+Protobuf, a hyphen in a name becomes `_`, and a schema that repeats a field's number or name cannot
+be used.
 """
 
 from __future__ import annotations
@@ -29,7 +29,14 @@ from kbroker.local.secure.registry import LOGIN_VARIABLE
 from .budget import TooCostly
 from .cache import SizedCache
 from .choosing import Catalogue, Chooser
-from .encoding import SUBJECTS_MAX, decode_payload, encode_record, no_subject, schema_hash
+from .encoding import (
+    SUBJECTS_MAX,
+    decode_payload,
+    encode_record,
+    no_subject,
+    original_bytes,
+    schema_hash,
+)
 from .errors import Code, RegistryError
 from .formats import source_of
 from .login import basic_credentials, configured_login
@@ -66,6 +73,7 @@ class Decoded(NamedTuple):
     schema_id: int | str
     variant: Variant
     source: Source
+    payload: bytes
 
     @property
     def schema_type(self) -> str:
@@ -76,6 +84,8 @@ class Decoded(NamedTuple):
         fields = {"schema_id": self.schema_id, "schema_hash": schema_hash(self.source)}
         variant = {"message": self.variant.message, "branches": self.variant.branches}
         given = fields | {name: each for name, each in variant.items() if each}
+        original = original_bytes(part, self.source, self.text, self.variant, self.payload)
+        given |= {} if original is None else {"bytes": original}
         return {f"{part}_{name}": each for name, each in given.items()}
 
 
@@ -292,7 +302,7 @@ def _decoded(
     with _explained(schema_id):
         source = find(schema_id)
         text, variant = decode_payload(source, payload)
-    return Decoded(text, schema_id, variant, source)
+    return Decoded(text, schema_id, variant, source, payload)
 
 
 @contextmanager

@@ -11,7 +11,7 @@ from kbroker.services.registry.schema import Schema
 
 
 def decoded(text, schema_type="JSON"):
-    return Decoded(text, 1, Variant(), source_of(Schema(schema_type, "{}"), None))
+    return Decoded(text, 1, Variant(), source_of(Schema(schema_type, "{}"), None), b"")
 
 
 async def open_numeric(host, port):
