@@ -4,10 +4,15 @@ import json
 import socket
 import subprocess
 import sys
+import time
+from contextlib import ExitStack
 
 import pytest
 
+from kbroker import testing
+from kbroker.cli.shared.records.encoding import PAUSE_S
 from kbroker.common.inputs import UserError
+from kbroker.compat.kit import waiting
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.services.registry.validation import VALIDATE_VARIABLE, validates_new_schemas
 from tests.kbroker.services.registry.clients import Http, record
@@ -77,3 +82,38 @@ def test_a_variable_turns_the_check_of_avro_defaults_off(monkeypatch):
     monkeypatch.setenv(VALIDATE_VARIABLE, "no")
     with pytest.raises(UserError, match="must be true or false"):
         validates_new_schemas()
+
+
+def test_running_commands_use_the_schemas_that_ids_have_after_a_restore():
+    with testing.broker(registry=True, topics=["t"]) as kafka, ExitStack() as stack:
+        api, saved = Http(kafka.registry_url), kafka.snapshot()
+        api.register("t-value", record(a="int"))
+        words = f"--bootstrap={kafka.bootstrap}", f"--registry-url={kafka.registry_url}"
+        console = stack.enter_context(started("console", *words, ready="url"))["url"]
+        consume = *KBROKER, "consume", "t", "--from-beginning", "--max=2", *words
+        consumer = stack.enter_context(subprocess.Popen(consume, stdout=subprocess.PIPE))
+        stack.callback(consumer.kill)
+        kafka.produce("t", [b"\0\0\0\0\1*"])
+        assert consumer.stdout.readline().strip() == b'{"a":21}'
+        assert first_in_console(console) == '{"a":21}'
+        kafka.restore(saved)
+        api.register("t-value", record(b="int", a="int"))
+        kafka.produce("t", [b"\0\0\0\0\1\2*"] * 2)
+        assert consumer.stdout.readline().strip() == b'{"b":1,"a":21}'
+        assert first_in_console(console) == '{"b":1,"a":21}'
+
+
+def test_a_running_producer_uses_the_new_id_of_its_schema_after_a_pause():
+    with testing.broker(registry=True, topics=["t"]) as kafka:
+        api = Http(kafka.registry_url)
+        api.register("t-value", '"int"')
+        words = f"--bootstrap={kafka.bootstrap}", f"--registry-url={kafka.registry_url}"
+        produce = *KBROKER, "produce", "t", "--stream", *words
+        with subprocess.Popen(produce, stdin=subprocess.PIPE, bufsize=0) as producer:
+            producer.stdin.write(b"1\n")
+            waiting.until(lambda: kafka.records("t"))
+            assert run("topics", "delete", "_schemas", words[0]).returncode == 0
+            assert api.register("t-value", '"int"') == 2
+            time.sleep(PAUSE_S)
+            producer.stdin.write(b"2\n")
+        assert [each.value for each in kafka.records("t")] == [b"\0\0\0\0\1\2", b"\0\0\0\0\2\4"]

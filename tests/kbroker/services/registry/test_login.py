@@ -63,7 +63,7 @@ def test_the_command_of_a_secure_run_gets_a_url_with_the_login(nodes):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", [("serve",), ("cluster", "start", "--nodes=1")])
-def test_a_secure_server_prints_no_login_and_its_console_knows_it(command, tmp_path):
+def test_a_secure_server_prints_no_login_and_its_commands_and_console_know_it(command, tmp_path):
     lines = [{"subject": "t-value", "type": "AVRO", "schema": '"int"'}, {"topic": "t", "value": 21}]
     (seed := tmp_path / "seed.jsonl").write_text("\n".join(map(json.dumps, lines)))
     options = "--port=0", f"--secure-dir={tmp_path}/s", "--registry=0", f"--seed={seed}"
@@ -72,3 +72,9 @@ def test_a_secure_server_prints_no_login_and_its_console_knows_it(command, tmp_p
         assert (parts_of(url)[1], Http(url)("GET /subjects")) == ("", 401)
         console, _, token = found["KBROKER_CONSOLE_URL"].partition("#token=")
         assert "t-value" in fetch(console, "/api/schemas", "{}", Authorization=f"Bearer {token}")[1]
+        words = [f"--bootstrap={found['KAFKA_BOOTSTRAP_SERVERS']}", f"--registry-url={url}"]
+        words.append(f"--command-config={tmp_path}/s/admin.properties")
+        run = partial(subprocess.run, capture_output=True, text=True, timeout=TIMEOUT_S)
+        assert run([*KBROKER, "produce", "t", *words], input="22\n").returncode == 0
+        done = run([*KBROKER, "consume", "t", "--from-beginning", "--until-end", *words])
+        assert done.stdout == "21\n22\n"
