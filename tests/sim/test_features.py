@@ -9,7 +9,7 @@ from .storms.long_storm import LongStorm
 
 
 def test_the_seeds_draw_every_combination_of_features() -> None:
-    drawn = {LongStorm(seed).with_drawn_features().features for seed in range(1, 2001)}
+    drawn = {LongStorm(seed).with_drawn_features().features for seed in range(1, 10_001)}
     assert len(drawn) == 2 ** len((*LongStorm(1).possible_features, RANDOM_TURNS))
 
 

@@ -76,6 +76,7 @@ OF_FEATURES = expected(
     "removal: the metadata before a snapshot are deleted",
 ) | expected("a committed record is removed only for a reason", kinds=("internal",))
 OF_REPLICATED_FEATURES = expected(
+    "fault: a topic changes during a start",
     "removal: a fetched snapshot replaces the metadata log",
     "removal: a follower starts over at its leader's start",
     "removal: a follower truncates",

@@ -64,6 +64,7 @@ class Replicas(Observer):
     def __init__(self, cluster: SimCluster, model: Model | None = None) -> None:
         self.histories: dict[Key, History] = {}
         self.on_truncation: Callable[[History, Replica], None] | None = None
+        self.on_start: Callable[[Node], None] | None = None
         self.metadata_offset = -1  # of the newest metadata so far
         self.unregistered: list[Node] = []  # the nodes that the newest metadata lack
         self.active: set[int] = set()  # the brokers that may lead, by the newest metadata
@@ -310,6 +311,8 @@ class Replicas(Observer):
         is_clean = self._starting[node] = self.has_stopped_cleanly(node)
         for history, replica in self._on(node):
             note_start(history, replica, is_clean=is_clean)
+        if self.on_start:
+            self.on_start(node)
 
     def has_stopped_cleanly(self, node: Node) -> bool:
         """Return whether a stopped node's disk records a clean stop in its last broker epoch."""

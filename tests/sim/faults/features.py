@@ -14,6 +14,7 @@ FULL_DISK = "full disk"
 AGE = "age"  # see `age.py`
 OPERATOR = "operator"  # see `clients/operator/`
 MISTAKES = "mistakes"  # see `mistakes.py`
+BUSY_STARTS = "changes during starts"  # see `clients/during_starts.py`
 RANDOM_TURNS = "random turns"  # every kind of simulation can have it
 SHARE = 0.5  # of the seeds, for each feature
 

@@ -110,6 +110,7 @@ class NodeDisk(SimDisk):
     def __init__(self, world: World, name: str, is_serving: Callable[[], bool]) -> None:
         super().__init__(world.rng(f"disk of {name}"))
         self.sync_s = SYNC_S
+        self.call_s = CALL_S
         self.is_gone = False  # for a process that was killed
         # When the current process last got each injected error, by its text.
         self.injected: dict[str, float] = {}
@@ -126,7 +127,7 @@ class NodeDisk(SimDisk):
         is_sync = operation in ("fsync", "fsync_dir")
         if is_sync or operation == "syncfs":
             self._check_sync(path)
-        seconds = self._times.uniform(*(self.sync_s if is_sync else CALL_S))
+        seconds = self._times.uniform(*(self.sync_s if is_sync else self.call_s))
         self._take(seconds)
         self._world.note(f"{self._name} {operation} {path}")
         self.before_call(operation, path)

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tests.sim.clients import idlers
 from tests.sim.clients.common import GROUP_KEY, TRANSACTION_KEY, until_none
+from tests.sim.clients.during_starts import DuringStarts
 from tests.sim.clients.operator.operator import Operator
 from tests.sim.faults.age import high_offsets
-from tests.sim.faults.features import AGE, OPERATOR
+from tests.sim.faults.features import AGE, BUSY_STARTS, OPERATOR
 
 if TYPE_CHECKING:
     import trio
@@ -29,7 +30,9 @@ class FeatureClients:
         self._context = context
         self._replicas = replicas
         self._is_aged = AGE in storm.features
-        self._operator = None
+        self._operator = self._during_starts = None
+        if BUSY_STARTS in storm.features:
+            self._during_starts = DuringStarts(context, replicas, storm.topic_configs({}))
         if OPERATOR in storm.features:
             self._operator = Operator(context, replicas, storm.topic_configs)
 
@@ -47,12 +50,16 @@ class FeatureClients:
                 await until_none(lambda: self._replicas.unopened)
         if self._operator:
             await self._operator.prepare()
+        if self._during_starts:
+            await self._during_starts.prepare()
 
     def start(self, clients: trio.Nursery) -> None:
         if self._is_aged:
             clients.start_soon(idlers.come_and_go, self._context)
         if self._operator:
             clients.start_soon(self._operator.run)
+        if self._during_starts:
+            clients.start_soon(self._during_starts.run)
 
     async def check(self) -> bool:
         """Make the last checks, when all replicas are in sync. Return whether that has written."""

@@ -47,7 +47,14 @@ from tests.sim.faults.drawn import (
     started,
     syncs,
 )
-from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS, MISTAKES, OPERATOR
+from tests.sim.faults.features import (
+    AGE,
+    AUTHORIZER,
+    BUSY_STARTS,
+    COMPACTED_TRANSACTIONS,
+    MISTAKES,
+    OPERATOR,
+)
 from tests.sim.faults.mistakes import KINDS as MISTAKE_KINDS
 from tests.sim.faults.mistakes import Mistakes, kinds_with, mistakes_of, settings_with_mistakes
 from tests.sim.simulator.cluster import DATA, MORE_DATA
@@ -87,7 +94,12 @@ CROWD = (
 NODES_MIN = {"acks=1": 2, "readers of followers": 2, "moves": REPLICAS + 1}
 CROWDED_SHARE = 0.02  # of all seeds
 KINDS_AT_ONCE = (1, 4)  # for the other seeds
-OF_A_CLUSTER = (AGE, OPERATOR, MISTAKES)  # features of every kind with records or groups
+OF_A_CLUSTER = (
+    AGE,
+    OPERATOR,
+    MISTAKES,
+    BUSY_STARTS,
+)  # features of every kind with records or groups
 AFTERMATH_S = 0.5  # for which clients go on after the last fault
 
 
