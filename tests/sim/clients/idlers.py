@@ -36,7 +36,7 @@ EXPIRED_S = 30.0  # within which all has expired once it is due
 
 
 async def come_and_go(context: Context) -> None:
-    """Leave offsets, producers and transactional ids that expire within seconds."""
+    """Leave offsets and transactional ids that expire within seconds, and producers."""
     rng = context.cluster.world.rng(PREFIX)
     for number in count():
         await trio.sleep(rng.uniform(0, PAUSE_S))
@@ -55,7 +55,7 @@ async def _commit(context: Context, group: str) -> None:
 async def _produce(context: Context, name: str) -> None:
     async with context.leader(WHERE) as leader:
         producer_id, epoch = await new_producer(leader)
-        record = NewRecord(BEGAN_MS - 2 * DAY_MS, None, name.encode())
+        record = NewRecord(BEGAN_MS, None, name.encode())
         batch = build_batch(
             [record], producer_id=producer_id, producer_epoch=epoch, base_sequence=0
         )

@@ -31,7 +31,7 @@ from tests.sim.checks.model import Violation
 from tests.sim.faults.age import SEQUENCES
 from tests.sim.faults.features import AGE
 from tests.sim.simulator.broker import ConnectionEnded
-from tests.sim.simulator.cluster import BEGAN_MS
+from tests.sim.simulator.cluster import BEGAN_MS, DAY_MS
 
 from .common import AGAIN_S, ANSWER_S, MAY_PASS, new_producer
 
@@ -53,6 +53,7 @@ REFUSED_MAX = 20  # retries of an overtaken batch; stands for delivery.timeout.m
 # While a response is overdue, the leader is looked up this often. Java does so whenever any of its
 # partitions has an error.
 LOOKUP_S = 0.5
+TIMESTAMP_MS = BEGAN_MS - 2 * DAY_MS  # older than producer.id.expiration.ms, as in a backfill
 
 
 @dataclass(eq=False)
@@ -185,7 +186,7 @@ class Producer:
 
     def _request(self, batch: _Batch) -> ProduceRequest:
         records = build_batch(
-            [NewRecord(BEGAN_MS, None, value) for value in batch.values],
+            [NewRecord(TIMESTAMP_MS, None, value) for value in batch.values],
             producer_id=self._id,
             producer_epoch=self._epoch,
             base_sequence=batch.sequence,
