@@ -5,7 +5,7 @@ Each retries through all faults until it is told to finish, and then completes i
 
 from __future__ import annotations
 
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 from itertools import count, permutations
 from math import inf
 from typing import TYPE_CHECKING, Any
@@ -51,6 +51,7 @@ if TYPE_CHECKING:
 ANSWER_S = 10.0  # the request timeout
 AGAIN_S = 0.1
 WHOLE_S = 60.0  # in which every replica is in sync after the last fault
+ASKING_S = 0.5  # for which `ask_for_offset` waits for a response, and then pauses
 FETCH = 12
 GROUP_KEY, TRANSACTION_KEY = 0, 1
 
@@ -101,10 +102,7 @@ class Context:
 
     @property
     def has_deposed_coordinator(self) -> bool:
-        """Return whether a node still acts as a coordinator after another has taken over.
-
-        Such a node may return a group's stale offsets, as in Apache Kafka.
-        """
+        """Return whether a node still acts as a coordinator after another has taken over."""
         replicas = [
             each
             for node in self.cluster.nodes
@@ -392,13 +390,31 @@ async def commit_alone(context: Context, group: str, where: Where) -> None:
                     await client.refresh([where[0]])
                     await commit_offsets(client, group, {where: offset})
                     model.committed(group, {where: offset})
-                    may_be_old = context.has_deposed_coordinator
                     if offset % 3:
                         # Another coordinator may load it meanwhile.
                         await context.pause(2 * AGAIN_S)
                     found = await committed_offsets(client, group)
-                    model.count("a committed offset is stored", times=not may_be_old)
-                    if found.get(where) != offset and not may_be_old:
+                    model.count("a committed offset is stored")
+                    if found.get(where) != offset:
                         raise Violation(f"{group}: {found.get(where)} is committed, not {offset}")
         except ClientError:
             await context.pause(AGAIN_S)
+
+
+async def ask_for_offset(context: Context, group: str, where: Where, host: str) -> None:
+    """Keep asking one node for a group's offset, as a consumer does that has missed a move.
+
+    The node may refuse, but must not return less than was committed before the request.
+    """
+    request = request_for.committed_offsets(group)
+    while not context.finish.is_set():
+        least = context.model.commits_of(group).get(where, -1)
+        with suppress(*MAY_PASS), trio.move_on_after(ASKING_S):
+            async with context.caller(host, PORT) as node:
+                (result,) = (await call(node, request, 8)).groups
+            if not result.error_code:
+                offsets = (x.committed_offset for topic in result.topics for x in topic.partitions)
+                context.model.count("no node returns a stale offset", times=least > 0)
+                if (found := max(offsets, default=-1)) < least:
+                    raise Violation(f"{group}: {host} returns {found}, and {least} was committed")
+        await trio.sleep(ASKING_S)

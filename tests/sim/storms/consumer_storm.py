@@ -142,8 +142,6 @@ class Group:
     async def check_offsets(self) -> bool:
         """Check that every accepted commit is stored. Return False if it cannot be checked now."""
         least = self.context.model.commits_of(GROUP)
-        if self.context.has_deposed_coordinator:
-            return False
         try:
             async with self.context.client() as client:
                 found = await committed_offsets(client, GROUP, is_stable=True)

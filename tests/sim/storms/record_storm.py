@@ -23,6 +23,7 @@ from tests.sim.checks.replicas import Replicas
 from tests.sim.clients import table
 from tests.sim.clients.common import (
     Context,
+    ask_for_offset,
     commit_alone,
     consume,
     read,
@@ -192,7 +193,7 @@ class RecordStorm(Storm):
         )
         if self.nodes > 1:
             wanted |= audit.of_replicas(*kinds) | audit.expected("the metadata logs agree")
-            wanted |= audit.OF_AUTHORIZER
+            wanted |= audit.OF_AUTHORIZER | audit.expected("no node returns a stale offset")
         return wanted
 
     def settings_of(self, node_id: int) -> dict[str, str]:
@@ -381,6 +382,8 @@ def _start_clients(
             clients.start_soon(consume, context, "readers", TOPIC, name, rng(name))
     if storm.has("lone commits"):
         clients.start_soon(commit_alone, context, "alone", wheres[0])
+        for node in context.cluster.nodes if context.has_others else ():
+            clients.start_soon(ask_for_offset, context, "alone", wheres[0], node.name)
     if storm.has("topic changes"):
         change = renew_topics if context.has_others else change_topics
         clients.start_soon(change, context, "passing", rng("topics"))

@@ -103,11 +103,10 @@ class Groups:
             await self._check_offset(client, GROUP, self._offset)
 
     async def _check_offset(self, client: Cluster, group: str, offset: Fact) -> None:
-        may_be_old = self._context.has_deposed_coordinator
         await client.refresh([TOPIC])
         found = (await committed_offsets(client, group)).get(WHERE)
         self._replicas.look()
-        if may_be_old or self._context.has_deposed_coordinator or self._replicas.has_lost:
+        if self._replicas.has_lost:
             raise TryAgain
         self._allow_lost_deletions()
         offset.check(found)
