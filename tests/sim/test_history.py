@@ -211,47 +211,30 @@ def test_a_gap_at_a_leaders_end_excuses_nothing_once_a_record_in_it_is_committed
         elect(history, successor, end_offset=2)
 
 
-@pytest.mark.parametrize(
-    "case",
-    [
-        "copied after compaction",
-        "compacted later",
-        "still stored",
-        "not compacted",
-        "it led before the offset was written again",
-        "the follower never had that leader",
-    ],
-)
-def test_a_follower_may_stay_diverged_only_where_compaction_hid_an_epoch_from_its_leader(case):
-    history = lose_record(1, [TWO, COMMIT], failed=1)
-    history.is_compacted, history.has_lost = case != "not compacted", False
+def test_a_follower_that_stays_diverged_in_a_compacted_log_is_a_violation():
+    history, deposed, _ = with_two_records()
+    history.is_compacted = True
     history.rewinds.clear()
-    successor, leader, deposed = history.replicas.values()
-    epoch = 10 if case == "it led before the offset was written again" else 1
-    old, other = Record(0, 0, b"a", b"old", 0), Record(1, 0, b"c", b"other", 0)
-    diverged = Record(2, 0, b"a", b"diverged", 0)
-    removed, latest = (Record(each, epoch, b"b", b"v", 0) for each in (2, 3))
-    leader.files.records = {old, other, removed, latest}
-    history.end_offset = 0
-    history.commit(leader, end_offset=4)
-    successor.files.records, deposed.files.records = {old, latest}, {old, diverged, latest}
-    if case == "compacted later":
-        successor.epochs.add(removed)
-    elif case == "still stored":
-        successor.files.records.add(removed)
-    successor.partition.leader_epoch, successor.partition.epoch_start = 9, 4
-    history.elections.epoch = 11  # its empty log is not judged
-    history.elections.check_leader(successor, successor.partition)
-    deposed.leader_epochs = {0, 11} if case == "the follower never had that leader" else {0, 9, 11}
+    deposed.files.records = {Record(1, 0, b"a", b"diverged", 0)}
+    with pytest.raises(Violation, match="another batch at 1"):
+        history._compare(deposed, high_watermark=2)
 
-    is_allowed = case == "copied after compaction"
-    with nullcontext() if is_allowed else pytest.raises(Violation, match="another batch at 2"):
-        history._compare(deposed, high_watermark=4)
-    assert history.has_lost == is_allowed
-    assert {old, other} <= history.needed
-    if is_allowed:
-        compact(history, deposed, old)
-        assert history.needed & {old, other} == {other}
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_a_copy_of_a_compacted_log_must_know_where_an_epoch_begins_unless_there_was_damage(
+    is_damaged,
+):
+    history = lose_record(1, [TWO, COMMIT], failed=1)
+    history.is_compacted, history.end_offset = True, 0
+    history.rewinds.clear()
+    copy, leader, _ = history.replicas.values()
+    removed, latest = (Record(each, 3, b"k", b"v", 0) for each in (0, 1))
+    leader.files.records, copy.files.records = {removed, latest}, {latest}
+    history.commit(leader, end_offset=2)
+    if is_damaged:
+        history.note_damage()
+    history._compare(copy, high_watermark=2)
+    assert min(copy.epochs.bounds()) == (1 if is_damaged else 0, 3)
 
 
 def test_a_follower_that_starts_over_must_know_an_epoch_only_from_its_first_new_batch():

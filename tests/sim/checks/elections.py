@@ -57,8 +57,6 @@ class Elections:
         self._history = history
         self._leaders: dict[int, Replica] = {}  # by epoch
         self._eligible: dict[int, frozenset[int]] = {}  # the last known, by leader epoch
-        # By the epoch of a compacted log's leader: the (offset, epoch) pairs that it has held.
-        self._held: dict[int, list[tuple[int, int]]] = {}
         self._judged_epoch = -1  # of the last election that was checked
         self.epoch = -1  # the latest, even if its nodes have all died
         self.copies = 0  # that the last committed record must have; a new replica has none yet
@@ -66,20 +64,6 @@ class Elections:
     def knows(self, epoch: int) -> bool:
         """Return whether a check has seen the leader of this epoch."""
         return epoch in self._leaders
-
-    def hides_divergence(self, replica: Replica, record: Record, committed: Record) -> bool:
-        """Return whether a leader has let the replica keep `record` in place of `committed`.
-
-        As in Apache Kafka, a replica that has copied a compacted log begins each epoch at the first
-        batch that was left. It lets a diverged follower keep everything below that batch.
-        """
-        if record.is_corrupt or record.epoch >= committed.epoch:
-            return False
-        return any(
-            all(offset > record.offset for offset, epoch in held if epoch > record.epoch)
-            for leader_epoch, held in self._held.items()
-            if leader_epoch > committed.epoch and leader_epoch in replica.leader_epochs
-        )
 
     def note_state(self, image: PartitionImage) -> None:
         """Take the partition's state from the newest metadata."""
@@ -140,10 +124,6 @@ class Elections:
         epoch = partition.leader_epoch
         if epoch not in self._leaders:
             self._leaders[epoch] = replica
-            if history.is_compacted and not partition.offline:
-                stored = ((each.offset, each.epoch) for each in replica.files.records)
-                start = (partition.epoch_start, epoch)
-                self._held[epoch] = [*replica.epochs.bounds(), *stored, start]
             if epoch == self.epoch:
                 self._check_election(replica, partition)
                 self._judged_epoch = epoch

@@ -1,8 +1,8 @@
 """The leader epochs of the committed records that one replica has held.
 
 An offset keeps its epoch after compaction has removed its record: a diverged follower truncates by
-those epochs (KIP-101). Records that the replica never held prove nothing. In Apache Kafka too, a
-follower that copies a compacted log learns only the epochs of the batches that are left.
+those epochs (KIP-101). The first record of an epoch counts as held even if the replica has copied
+only its emptied batch.
 """
 
 from __future__ import annotations

@@ -4,6 +4,7 @@
   reassignment, an injected fault, or a `Limit`. This is checked when the bytes are removed.
 - Below their high watermarks, all replicas have the same records.
 - An offset keeps its leader epoch on each replica, also after compaction has removed its record.
+  A replica that copies a compacted log learns where each epoch begins.
 - A read_committed consumer of any member of the ISR drops exactly the aborted records.
 
 `elections.py` checks who leads and who may. Any faults may overlap, because the disks show what
@@ -71,7 +72,8 @@ class History:
         self._latest: dict[bytes | None, Record] = {}  # by key
         self._undecided: dict[int, list[Record]] = {}  # of open transactions, by producer id
         self._obsolete: set[Record] = set()  # needed only until the policy allows compaction
-        self._untruncated: set[Record] = set()  # never committed, and kept within a `Limit`
+        self._epoch_starts: set[Record] = set()  # the first record of each, since the last damage
+        self._last_epoch = -1  # of a committed record
         self._has_transactions = False
         self.rewinds: list[tuple[int, int]] = []  # epochs that began below the committed end
         self._used: set[tuple[Limit, object]] = set()
@@ -165,7 +167,6 @@ class History:
         elections = self.elections
         elections.epoch = max([elections.epoch, *(each.leader_epoch for _, each in opened)])
         for replica, partition in opened:
-            replica.leader_epochs.add(partition.leader_epoch)
             if partition.is_leader:
                 elections.check_leader(replica, partition)
                 self.needed -= replica.below_start  # its followers take over its log start
@@ -250,8 +251,13 @@ class History:
         newest_ms = max((each.timestamp for each in records), default=0)
         return replica.node.clock.latest_ms(since_s) - newest_ms
 
+    def note_damage(self) -> None:
+        """Note that a replica may have lost more than its records show."""
+        self._epoch_starts.clear()  # compaction may have emptied their batches
+
     def rewind(self, epoch: int, end_offset: int) -> None:
         """Forget the committed offsets that lie behind the end of the leader of `epoch`."""
+        self.note_damage()
         self.rewinds.append((epoch, end_offset))
         self.end_gaps.clear()
         self.end_offset, self.start_offset = end_offset, min(self.start_offset, end_offset)
@@ -283,6 +289,9 @@ class History:
         for record in sorted(new, key=lambda each: each.offset):
             self._committed[record.offset] = record
             self.ever_committed.add(record)
+            if record.epoch > self._last_epoch and self.is_compacted:
+                self._last_epoch = record.epoch
+                self._epoch_starts.add(record)
             self._committed_s[record] = leader.node.clock.now_s
             self.needed.add(record)
             self.end_gaps -= {gap for gap in self.end_gaps if record.offset in gap}
@@ -371,14 +380,15 @@ class History:
                 continue  # it has yet to truncate, which `check_equal` verifies
             self.count("replicas have the same committed records")
             committed = self._committed.setdefault(record.offset, record)
-            if committed is record:
-                replica.epochs.add(record)
-            elif self.elections.hides_divergence(replica, record, committed):
-                self.allow(Limit.LATE_EPOCH_START, replica)
-                self.has_lost = True
-                self._untruncated.add(record)
-            else:
+            if committed is not record:
                 raise Violation(f"{replica} has another batch at {record.offset} of {self.name}")
+            replica.epochs.add(record)
+        for record in self._epoch_starts - replica.compared:  # compacted before it was copied
+            if record.offset < end_offset:
+                replica.compared.add(record)
+                if record.offset >= replica.start_offset:
+                    self.count("a copy of a compacted log knows where each epoch begins")
+                    replica.epochs.add(record)
 
     def _check_epochs(self, replica: Replica, partition: Partition) -> None:
         epochs = partition.log.epochs
@@ -452,7 +462,6 @@ class History:
         start_offset = max((each.start_offset for each in replicas), default=0)
         start_offset = max(start_offset, self.start_offset)
         stored = {r for each in replicas for r in each.files.records if r.offset >= start_offset}
-        stored -= self._untruncated
         by_offset: dict[int, Record] = {}
         for record in stored:
             if by_offset.setdefault(record.offset, record) is not record:

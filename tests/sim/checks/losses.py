@@ -35,7 +35,6 @@ class Limit(Enum):
     FLIPPED_BIT = "no start reads the flipped bit"
     LOST_MARKER = "a replica that lacks a marker misjudges transactions"
     OLDEST_SEGMENTS = "deleted oldest segments move the log start"
-    LATE_EPOCH_START = "a follower truncates too little, as compaction has hidden an epoch's start"
     RECOVERY = "recovery ends at the first invalid batch"
 
 
@@ -89,7 +88,6 @@ class Replica:
         self.must_leave = False  # the ISR and the ELR, since it was damaged after a clean stop
         self.lacks_marker = False  # in a gap, or it may have copied a log that did
         self.epochs = HeldEpochs()
-        self.leader_epochs: set[int] = set()  # in which it has led or followed
         self.rewinds = 0  # of the partition, that `epochs` has taken into account
         self.start_offset = 0
         self.below_start: set[Record] = set()  # committed after a rewind, below its log start
@@ -101,6 +99,8 @@ class Replica:
 
 def note_fault(history: History, replica: Replica, cause: Cause) -> None:
     """Learn what a fault has destroyed. Call `History.check` just before the fault."""
+    if cause is not Cause.POWER_LOSS:
+        history.note_damage()
     files = replica.files
     end_offset, invalid_from, before = files.end_offset, files.invalid_from, files.records
     gone = files.read()
@@ -141,6 +141,8 @@ def _note_roll(
     gap = {each for each in gone & replica.destroyed.keys() if each.offset < kept_base_offset}
     history.count("fault: a power loss leaves a gap", bool(gap & history.needed))
     replica.destroyed.update(dict.fromkeys(gap, Cause.ROLL))
+    if gap:
+        history.note_damage()
     history.model.may_skip(history.where, [each.offset for each in gap])
     if not history.is_compacted:  # where a start cannot tell it from compaction
         replica.unreported |= gap

@@ -273,7 +273,6 @@ class Replicas(Observer):
                 self.on_swap(history, replica)
         elif replica.partition is not None:  # it may have truncated since the last look
             replica.epochs.forget_from(replica.partition.log_end_offset)
-            replica.leader_epochs.add(replica.partition.leader_epoch)  # a look may miss it
         replica.is_changed = True
 
     def _check_roll(self, node: Node, directory: str) -> None:
@@ -368,7 +367,8 @@ class Replicas(Observer):
 
     def note_side_damage(self, node: Node, kind: str) -> None:
         """Note that a stopped node's side files of this kind are damaged."""
-        for _, replica in self._on(node):
+        for history, replica in self._on(node):
+            history.note_damage()
             replica.is_bystander = False
             if kind in WITNESSES:
                 forget_losses(replica)
