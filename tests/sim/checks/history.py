@@ -2,6 +2,7 @@
 
 - A committed record leaves a replica only through retention, compaction, DeleteRecords, a
   reassignment, an injected fault, or a `Limit`. This is checked when the bytes are removed.
+- A tombstone or a marker stays until every assigned replica that needs it has it.
 - Below their high watermarks, all replicas have the same records.
 - An offset keeps its leader epoch on each replica, also after compaction has removed its record.
   A replica that copies a compacted log learns where each epoch begins.
@@ -22,7 +23,7 @@ from .configs import GRACE_S
 from .elections import Elections
 from .losses import LASTING, Cause, Limit, Replica, check_warned, destroy, serves, span
 from .model import Violation
-from .read_committed import markers_of, misread, obsolete_in, skipped
+from .read_committed import acts_on, markers_of, misread, obsolete_in, skipped
 from .stored import Files, Records
 
 if TYPE_CHECKING:
@@ -214,6 +215,8 @@ class History:
         self._release_obsolete(replica.node)
         if self._may_compact(replica.node):
             self.needed -= {each for each in gone if self._is_past_its_horizon(replica, each)}
+            if not replica.is_discarded:
+                self._check_expired(replica, gone)
             if gone & self.needed:
                 # As in Apache Kafka, a cleaner judges by its own log below its high watermark.
                 # That may have records which the leader lacked when it committed their offsets.
@@ -225,6 +228,26 @@ class History:
                 f"{replica} has removed {span(lost)}, all committed, of {self.name} "
                 f"({self.model.kinds[self.where[0]]})"
             )
+
+    def _check_expired(self, replica: Replica, gone: set[Record]) -> None:
+        """Check that no other replica needs the tombstones and markers that one has removed."""
+        assigned = self.state.replicas & self.replicas.keys() if self.state else ()
+        others = [self.replicas[each] for each in assigned if each != replica.node.id]
+        for record in gone & self.ever_committed:
+            is_tombstone = record.value is None and self._latest.get(record.key) is record
+            if record.offset < replica.start_offset or not (is_tombstone or record.is_marker):
+                continue
+            for other in others:
+                self.count("a tombstone or marker stays until every replica has it")
+                if other.is_changed:
+                    self._check_removals(other)
+                if other.files.end_offset > record.offset or other.has_lost_end:
+                    continue
+                held = other.files.records & self.ever_committed
+                if not other.is_discarded and acts_on(record, held):
+                    raise Violation(
+                        f"{replica} has removed {record} of {self.name}, which {other} still needs"
+                    )
 
     def _may_compact(self, node: Node) -> bool:
         configs = self.model.configs.on(node, self.where[0])

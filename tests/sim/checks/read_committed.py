@@ -32,6 +32,13 @@ def obsolete_in(log: set[Record]) -> set[Record]:
     return decided - set(latest.values())
 
 
+def acts_on(record: Record, log: set[Record]) -> bool:
+    """Return whether a tombstone or a marker that follows this log acts on a record in it."""
+    if record.is_marker:
+        return record in markers_of(log | {record}).values()
+    return any(each.key == record.key and each.value is not None for each in log)
+
+
 def skipped(fetched: Iterable[Record], aborted: Iterable[tuple[int, int]]) -> set[Record]:
     """Return the records that a consumer drops, by the rules of Java's CompletedFetch.
 

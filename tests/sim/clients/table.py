@@ -22,12 +22,10 @@ if TYPE_CHECKING:
 
 CONFIG: Final = {
     "cleanup.policy": "compact",
-    "internal.segment.bytes": "1000",
+    "internal.segment.bytes": "300",
     "min.cleanable.dirty.ratio": "0.01",
     "delete.retention.ms": "1000",
 }
-# As in Apache Kafka, a replica that is away for longer than tombstones stay keeps the deleted keys.
-REPLICATED: Final = {**CONFIG, "delete.retention.ms": "86400000"}
 KEYS: Final = 6
 PAUSE_S: Final = 0.1
 
@@ -55,11 +53,14 @@ class Table:
         self._values: Values = {}
 
     async def run(self) -> None:
+        keys = [b"k%d" % each for each in range(KEYS)]
         while not self._context.finish.is_set():
-            key = b"k%d" % self._rng.randrange(KEYS)
+            key = self._rng.choice(keys)
             value = None if self._rng.random() < 0.2 else b"%d" % self._sequence
             await self._write(key, value)
             keep(self._values, key, value)
+            if value is None and self._rng.random() < 0.5:  # so that its tombstone can expire
+                keys[keys.index(key)] = b"k%d.%d" % (keys.index(key), self._sequence)
             await self._context.pause(self._rng.uniform(0, 2 * PAUSE_S))
 
     async def _write(self, key: bytes, value: bytes | None) -> None:

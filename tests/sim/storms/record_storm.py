@@ -58,7 +58,7 @@ from tests.sim.faults.features import (
 )
 from tests.sim.faults.mistakes import KINDS as MISTAKE_KINDS
 from tests.sim.faults.mistakes import Mistakes, kinds_with, mistakes_of, settings_with_mistakes
-from tests.sim.simulator.cluster import DATA, MORE_DATA
+from tests.sim.simulator.cluster import DATA, DAY_MS, MORE_DATA
 from tests.sim.simulator.voters import initial_voters
 from tests.sim.storm import Storm
 
@@ -193,7 +193,11 @@ class RecordStorm(Storm):
         )
         if self.nodes > 1:
             wanted |= audit.of_replicas(*kinds) | audit.expected("the metadata logs agree")
-            wanted |= audit.OF_AUTHORIZER | audit.expected("no node returns a stale offset")
+            wanted |= audit.OF_AUTHORIZER | audit.expected(
+                "no node returns a stale offset",
+                "a copy of a compacted log knows where each epoch begins",
+                "a tombstone or marker stays until every replica has it",
+            )
         return wanted
 
     def settings_of(self, node_id: int) -> dict[str, str]:
@@ -243,6 +247,16 @@ class RecordStorm(Storm):
         async with context.client() as client:
             await create_topic(client, topic, partitions, None, configs)
         context.model.topic_is(topic, True)
+
+    @property
+    def _compacted(self) -> dict[str, str]:
+        """Return the configs of a compacted topic, whose tombstones and markers soon expire.
+
+        They stay if a power loss can take them from a replica that has fetched them.
+        """
+        if syncs(self.seed) or all(each.kind != "power" for each in self.all_faults):
+            return table.CONFIG
+        return table.CONFIG | {"delete.retention.ms": str(DAY_MS)}
 
     def topic_configs(self, configs: dict[str, str]) -> dict[str, str]:
         """Return a topic's configs as the features need them, with the release's names."""
@@ -294,16 +308,14 @@ class RecordStorm(Storm):
         others: list[Transactor | table.Table] = []
         if self.has("transactions"):
             is_compacted = COMPACTED_TRANSACTIONS in self.features
-            configs = table.REPLICATED if is_compacted else SMALL_SEGMENTS
+            configs = self._compacted if is_compacted else SMALL_SEGMENTS
             await self.create(context, TRANSFERS, PARTITIONS, configs)
             others += [
                 Transactor(context, TRANSFERS, PARTITIONS, name, has_keys=is_compacted)
                 for name in ("t0", "t1")
             ]
         if self.has("compaction"):
-            await self.create(
-                context, STATE, 1, table.REPLICATED if context.has_others else table.CONFIG
-            )
+            await self.create(context, STATE, 1, self._compacted)
             others.append(table.Table(context, STATE, cluster.world.rng(STATE)))
         features = FeatureClients(self, context, replicas)
         await features.prepare()
