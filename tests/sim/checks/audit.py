@@ -57,6 +57,7 @@ OF_FEATURES = expected(
     "a live group keeps its offsets",
     "a broker reports the operator's changes",
     "a search finds the highest timestamp",
+    "deleted records stay deleted",
     "operator: adds a partition",
     "operator: changes a topic's config",
     "operator: describes all groups",

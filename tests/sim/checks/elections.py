@@ -221,6 +221,7 @@ class Elections:
         """Check every replica that the controller may elect."""
         history = self._history
         state = history.state
+        history.check_deleted(leader, led)
         if state is None or led.followers is None:
             return
         if state.partition_epoch < led.followers.partition_epoch:
@@ -238,6 +239,8 @@ class Elections:
         self, replica: Replica, partition: Partition, leader: Replica, *, is_in_isr: bool
     ) -> None:
         history = self._history
+        if is_in_isr:
+            history.check_deleted(replica, partition)
         is_short = history.past_gap(partition.log_end_offset) < history.end_offset
         if is_short and not replica.has_lost_end:
             raise Violation(

@@ -3,6 +3,7 @@
 - A committed record leaves a replica only through retention, compaction, DeleteRecords, a
   reassignment, an injected fault, or a `Limit`. This is checked when the bytes are removed.
 - A tombstone or a marker stays until every assigned replica that needs it has it.
+- No member of the ISR serves a record after its deletion was acknowledged.
 - Below their high watermarks, all replicas have the same records.
 - An offset keeps its leader epoch on each replica, also after compaction has removed its record.
   A replica that copies a compacted log learns where each epoch begins.
@@ -14,6 +15,7 @@ each has destroyed (`losses.py`). A contradiction raises `Violation`.
 
 from __future__ import annotations
 
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
@@ -27,6 +29,8 @@ from .read_committed import acts_on, markers_of, misread, obsolete_in, skipped
 from .stored import Files, Records
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from kbroker.broker.partitions.partition import Partition
     from tests.sim.simulator.cluster import Node
 
@@ -75,6 +79,8 @@ class History:
         self._obsolete: set[Record] = set()  # needed only until the policy allows compaction
         self._epoch_starts: set[Record] = set()  # the first record of each, since the last damage
         self._last_epoch = -1  # of a committed record
+        self._deleted_to = 0  # by acknowledged requests, since the last damage
+        self._damages = 0
         self._has_transactions = False
         self.rewinds: list[tuple[int, int]] = []  # epochs that began below the committed end
         self._used: set[tuple[Limit, object]] = set()
@@ -277,6 +283,24 @@ class History:
     def note_damage(self) -> None:
         """Note that a replica may have lost more than its records show."""
         self._epoch_starts.clear()  # compaction may have emptied their batches
+        self._deleted_to = 0
+        self._damages += 1
+
+    @contextmanager
+    def deletion(self, offset: int) -> Iterator[None]:
+        """Note a DeleteRecords, which the block sends. The block raises unless it succeeds."""
+        self.model.may_delete(self.where, offset)
+        damages = self._damages
+        yield
+        if damages == self._damages:
+            self._deleted_to, self.checked = max(self._deleted_to, offset), None
+
+    def check_deleted(self, replica: Replica, partition: Partition) -> None:
+        """Check that a member of the ISR serves no record whose deletion was acknowledged."""
+        self.count("deleted records stay deleted", self._deleted_to > 0)
+        deleted = range(partition.log_start_offset, self._deleted_to)
+        if deleted and (served := [x for x in replica.files.records if x.offset in deleted]):
+            raise Violation(f"{replica} serves {span(served)} of {self.name}, which were deleted")
 
     def rewind(self, epoch: int, end_offset: int) -> None:
         """Forget the committed offsets that lie behind the end of the leader of `epoch`."""

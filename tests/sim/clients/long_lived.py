@@ -164,9 +164,11 @@ class Client:
                             await self._delete(leader, (history.start_offset + offset) // 2)
 
     async def _delete(self, leader: Caller, offset: int) -> None:
-        self._context.model.may_delete(self._where, offset)
-        request = request_for.delete_records(self._where[0], offset, timeout_ms=0)
-        await leader.call(request, DeleteRecordsResponse)
+        request = request_for.delete_records(self._where[0], offset, timeout_ms=1000)
+        with self._replicas.history_of(self._where).deletion(offset):
+            response = await leader.call(request, DeleteRecordsResponse)
+            if response.topics[0].partitions[0].error_code:
+                raise TryAgain
 
     async def read_whole(self) -> None:
         """Read all committed records, apart from the leader's gaps. Call it after the faults."""

@@ -176,9 +176,9 @@ class Topics:
         """Delete most records, and so overtake slow followers and moves."""
         where, history = (TOPIC, 0), self._replicas.history_of((TOPIC, 0))
         offset = max(history.start_offset, history.end_offset - self._rng.randrange(10))
-        self._context.model.may_delete(where, offset)
-        async with self._context.leader(where) as leader:
-            await demand(leader, request_for.delete_records(TOPIC, offset, timeout_ms=1000))
+        with history.deletion(offset):
+            async with self._context.leader(where) as leader:
+                await demand(leader, request_for.delete_records(TOPIC, offset, timeout_ms=1000))
 
     async def _look_up_time(self) -> None:
         """Check that a search by timestamp passes over no committed record."""
