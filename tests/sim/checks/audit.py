@@ -58,6 +58,7 @@ OF_FEATURES = expected(
     "a broker reports the operator's changes",
     "a search finds the highest timestamp",
     "deleted records stay deleted",
+    "fault: power loss of all nodes",
     "operator: adds a partition",
     "operator: changes a topic's config",
     "operator: describes all groups",

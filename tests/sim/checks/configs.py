@@ -62,6 +62,8 @@ class Configs:
             key.removeprefix("internal."): value for key, value in values.items()
         }
         numbers = {key.replace(".", "_"): int(values[key]) for key in SYNONYMS if key in values}
+        if settings.get("kbroker.log.sync") != "false":
+            numbers.setdefault("flush_messages", 1)
         policy = frozenset(values.get("cleanup.policy", "delete").split(","))
         version = Version(LogConfig(cleanup_policy=policy, **numbers))
         self._versions.setdefault(topic, []).append(version)

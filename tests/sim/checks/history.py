@@ -78,7 +78,7 @@ class History:
         self._undecided: dict[int, list[Record]] = {}  # of open transactions, by producer id
         self._obsolete: set[Record] = set()  # needed only until the policy allows compaction
         self._epoch_starts: set[Record] = set()  # the first record of each, since the last damage
-        self._last_epoch = -1  # of a committed record
+        self._last_epoch = 0  # of a committed record; nobody can have diverged before the first
         self._deleted_to = 0  # by acknowledged requests, since the last damage
         self._damages = 0
         self._has_transactions = False

@@ -1,8 +1,8 @@
 """Records what faults have destroyed on each replica of a partition, and checks the warnings.
 
 - A replica that was damaged after a clean stop warns of it.
-- A power loss leaves a gap only before a later segment. The replica warns of it, unless the log is
-  compacted.
+- A power loss excuses nothing, unless the broker was told not to sync. Then it leaves a gap only
+  before a later segment, and the replica warns of that, unless the log is compacted.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class Limit(Enum):
-    """A loss that Apache Kafka has too. docs/durability.md names each."""
+    """A loss after damage, or without syncing. docs/durability.md names each."""
 
     LAST_ELIGIBLE = "no intact replica is eligible, and the leader has lost its end"
     LEADER_GAP = "an eligible replica leads with a gap"
@@ -135,8 +135,7 @@ def _note_roll(
 ) -> None:
     """Note the records that a power loss has taken before a segment that recovery keeps.
 
-    Apache Kafka too syncs a finished segment only after it has created the next. With
-    flush.messages=1 no committed record may be lost that way.
+    With kbroker.log.sync=false, a finished segment is synced only after the next is created.
     """
     gap = {each for each in gone & replica.destroyed.keys() if each.offset < kept_base_offset}
     history.count("fault: a power loss leaves a gap", bool(gap & history.needed))
@@ -156,7 +155,7 @@ def destroy(
     replica.lost_end |= {each for each in gone if each.offset >= replica.files.end_offset}
     # Without the segments behind it, a gap is a lost end, which no start can see after a crash.
     replica.unreported = {x for x in replica.unreported if x.offset < replica.files.end_offset}
-    # With flush.messages=1 a replica counts only for what it has synced.
+    # A replica that syncs counts only for what it has synced.
     if cause is not Cause.POWER_LOSS or history.config.flush_messages > 1:
         replica.destroyed.update(dict.fromkeys(gone, cause))
         replica.has_lost_end |= replica.files.end_offset < end_offset

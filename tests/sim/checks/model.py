@@ -70,7 +70,7 @@ class Model:
         self.deleted_to[where] = max(offset, self.deleted_to.get(where, 0))
 
     def may_skip(self, where: Where, offsets: Iterable[int]) -> None:
-        """Let readers skip offsets that a replica has lost during a roll, as in Apache Kafka."""
+        """Let readers skip offsets that a replica has lost during a roll, if it does not sync."""
         self._of(where).skippable.update(offsets)
 
     def _of(self, where: Where) -> _Partition:

@@ -276,15 +276,15 @@ class Replicas(Observer):
         replica.is_changed = True
 
     def _check_roll(self, node: Node, directory: str) -> None:
-        """Check that with flush.messages=1 a power loss cannot leave a gap before a new segment."""
+        """Check that in a log that syncs, a power loss cannot leave a gap before a new segment."""
         found = self._in(node, directory)
         if found is None or (partition := found[1].partition) is None or partition.removed:
             return
         if found[1].life == node.lives and found[0].config.flush_messages == 1:
-            found[0].count("with flush.messages=1, a roll follows the sync of all records")
+            found[0].count("a roll follows the sync of all records")
             for path in filter(node.disk.has_unsynced_bytes, segment_paths(node, partition)):
                 self._violation = self._violation or Violation(
-                    f"{node.name} begins a segment before {path} is synced, with flush.messages=1"
+                    f"{node.name} begins a segment before {path} is synced"
                 )
 
     def after_write(self, node: Node, path: str, position: int, size: int) -> None:

@@ -35,7 +35,7 @@ class Fault:
 
 
 def syncs(seed: int) -> bool:
-    """Return whether this seed's brokers sync each record."""
+    """Return whether this seed's brokers sync each record, even without DEFAULT_SYNC."""
     return seed % 2 == 0
 
 
@@ -49,6 +49,7 @@ DISK_KINDS = ("full disk", "slow disk")
 SHARED_KINDS = ("flipped byte",)  # of nodes that fetch from each other
 CLUSTER_STOP_SHARE = 0.3  # of the seeds with several nodes
 OVERLOAD_SHARE = 0.4  # likewise
+BLACKOUT = "power loss of all nodes"
 
 
 def faults_of(seed: int, nodes: int = 1, last_s: float = STORM_S) -> Iterator[Fault]:
@@ -78,6 +79,13 @@ def cluster_stops_of(seed: int, nodes: int) -> Iterator[Fault]:
     rng = Random(f"{seed} cluster stops")
     if nodes > 1 and rng.random() < CLUSTER_STOP_SHARE:
         yield Fault(round(rng.uniform(0, STORM_S), 3), "stop all", round(rng.uniform(0, 1), 3))
+
+
+def blackouts_of(seed: int, last_s: float) -> Iterator[Fault]:
+    """Yield the times, within `last_s`, at which all nodes lose power at once."""
+    rng = Random(f"{seed} blackouts")
+    for _ in range(rng.randint(0, 2)):
+        yield Fault(round(rng.uniform(0, last_s), 3), BLACKOUT, round(rng.uniform(0, 1), 3))
 
 
 def overloads_of(seed: int, nodes: int) -> Iterator[Fault]:
@@ -112,6 +120,8 @@ async def befall(cluster: SimCluster, fault: Fault) -> None:
     match fault.kind:
         case "kill" | "power" | "stop":
             await end_process(cluster, fault, rng)
+        case "power loss of all nodes":
+            await cut_power(cluster.nodes, rng)
         case "stop all":
             if rng.random() < 0.5:  # their last responses are lost
                 network.cut(there + others, clients, one_way=True)
@@ -160,7 +170,7 @@ async def befall(cluster: SimCluster, fault: Fault) -> None:
     match fault.kind:
         case "kill" | "power" | "stop" | "unheard stop":
             await started(node)
-        case "stop all":
+        case "stop all" | "power loss of all nodes":
             async with trio.open_nursery() as starts:  # each waits for a quorum
                 for each in cluster.nodes:
                     starts.start_soon(started, each)
@@ -192,10 +202,20 @@ async def end_process(cluster: SimCluster, fault: Fault, rng: Random) -> None:
         node.stop()
         await node.ended()
     else:
-        if rng.random() < 0.5:  # with many unsynced writes
+        await cut_power([node], rng)
+
+
+async def cut_power(nodes: list[Node], rng: Random) -> None:
+    """Let these nodes lose power at the same moment."""
+    if rng.random() < 0.5:  # with many unsynced writes
+        # A write that is acknowledged too early shows only if some disks are faster than others.
+        slow = nodes if len(nodes) == 1 else rng.sample(nodes, rng.randint(1, len(nodes)))
+        for node in slow:
             node.disk.sync_s = SLOW_SYNC_S
-            await trio.sleep(rng.uniform(0, 2))
+        await trio.sleep(rng.uniform(0, 2))
+        for node in slow:
             node.disk.sync_s = SYNC_S
+    for node in nodes:
         node.lose_power(rng)
 
 

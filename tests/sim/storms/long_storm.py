@@ -30,8 +30,15 @@ from tests.sim.clients.topics import create_on, move_replicas
 from tests.sim.faults.age import high_offsets
 from tests.sim.faults.aimed import CONTROLLER
 from tests.sim.faults.damage import DAMAGES, Damages
-from tests.sim.faults.drawn import SLOW_SYNC_S, Fault, befall, end_process
-from tests.sim.faults.features import AGE, AUTHORIZER, COMPACTED_TRANSACTIONS, FULL_DISK, MISTAKES
+from tests.sim.faults.drawn import BLACKOUT, SLOW_SYNC_S, Fault, befall, cut_power, end_process
+from tests.sim.faults.features import (
+    AGE,
+    AUTHORIZER,
+    COMPACTED_TRANSACTIONS,
+    DEFAULT_SYNC,
+    FULL_DISK,
+    MISTAKES,
+)
 from tests.sim.faults.mistakes import KINDS as MISTAKE_KINDS
 from tests.sim.faults.mistakes import Mistakes
 from tests.sim.simulator.cluster import SYNC_S
@@ -54,7 +61,7 @@ WARM_UP_S = 5.0  # in which the logs get their first segments
 FAULT_EVERY_S = 1.8  # on average
 TOPICS = ("first", "second", "third")
 BROKERS = range(1, CONTROLLER)
-ROLL = "power loss in a roll"  # which takes records from the middle of a log
+ROLL = "power loss in a roll"  # which takes records from the middle of a log that is not synced
 RESTARTS = ("stop", "kill", "power", ROLL)
 ROLL_TIMEOUT_S = 3.0
 OTHER_KINDS = ("pause", "isolation", "isolation", "cut", "reset", "slow disk")
@@ -118,6 +125,10 @@ class LongStorm(AimedStorm):
         return COMPACTED_TRANSACTIONS, AUTHORIZER, FULL_DISK, *OF_A_CLUSTER
 
     @property
+    def syncs(self) -> bool:
+        return DEFAULT_SYNC in self.features or self.seed % 4 == 0
+
+    @property
     def comparisons(self) -> Expected:
         kinds = ("ordinary", "retention", "compacted")
         wanted = audit.of_replicas(*kinds) | audit.expected(
@@ -157,7 +168,7 @@ class LongStorm(AimedStorm):
         return wanted
 
     def settings_of(self, node_id: int) -> dict[str, str]:
-        settings = super().settings_of(node_id) | {
+        return super().settings_of(node_id) | {
             "broker.session.timeout.ms": str(SESSION_S * 1000),
             "broker.heartbeat.interval.ms": "1000",
             "log.cleaner.backoff.ms": "2000",
@@ -168,9 +179,6 @@ class LongStorm(AimedStorm):
             "transaction.partition.verification.enable": "false",
             "replica.lag.time.max.ms": Random(f"{self.seed} lag").choice(("2000", "30000")),
         }
-        if self.seed % 4:  # a power loss takes nothing from brokers that sync
-            del settings["log.flush.interval.messages"]
-        return settings
 
     async def happen(self, cluster: SimCluster, model: Model) -> None:
         context = Context(cluster, model, trio.Event(), self.features)
@@ -287,6 +295,13 @@ class _Life:
             node = self._cluster.node(leader) if leader > 0 and rng.random() < 0.3 else replica.node
         if kind in RESTARTS:
             await self._restart(node, Fault(0.0, kind, fault.for_s, node.id), damage, rng)
+        elif kind == BLACKOUT:
+            await cut_power(self._cluster.nodes, rng)
+            self._model.count(f"fault: {BLACKOUT}")
+            await trio.sleep(fault.for_s)
+            async with trio.open_nursery() as starts:
+                for each in self._cluster.nodes:
+                    starts.start_soon(self.start, each)
         elif kind == "isolation":  # of a leader, which takes records until it is replaced
             others = [each.id for each in self._cluster.nodes if each is not node]
             self._cluster.network.cut([node.id], others)

@@ -37,9 +37,11 @@ from tests.sim.clients.topics import change_topics, look_at_topics, move_replica
 from tests.sim.clients.transactions import Transactor
 from tests.sim.faults.age import KEEPS_RECORDS, clock_jumps_of
 from tests.sim.faults.drawn import (
+    BLACKOUT,
     STORM_S,
     Fault,
     befall,
+    blackouts_of,
     cluster_stops_of,
     faults_of,
     heal,
@@ -53,6 +55,7 @@ from tests.sim.faults.features import (
     AUTHORIZER,
     BUSY_STARTS,
     COMPACTED_TRANSACTIONS,
+    DEFAULT_SYNC,
     MISTAKES,
     OPERATOR,
 )
@@ -95,12 +98,8 @@ CROWD = (
 NODES_MIN = {"acks=1": 2, "readers of followers": 2, "moves": REPLICAS + 1}
 CROWDED_SHARE = 0.02  # of all seeds
 KINDS_AT_ONCE = (1, 4)  # for the other seeds
-OF_A_CLUSTER = (
-    AGE,
-    OPERATOR,
-    MISTAKES,
-    BUSY_STARTS,
-)  # features of every kind with records or groups
+# The features of every kind with records or groups.
+OF_A_CLUSTER = (AGE, OPERATOR, MISTAKES, BUSY_STARTS, DEFAULT_SYNC)
 AFTERMATH_S = 0.5  # for which clients go on after the last fault
 
 
@@ -129,8 +128,11 @@ class RecordStorm(Storm):
 
     def _own_faults(self) -> tuple[Fault, ...]:
         sources = (faults_of, cluster_stops_of, overloads_of)
-        drawn = (fault for source in sources for fault in source(self.seed, self.nodes))
-        return (*drawn, *self.faults_of_features(STORM_S))
+        drawn = [fault for source in sources for fault in source(self.seed, self.nodes)]
+        added = self.faults_of_features(STORM_S)
+        if any(each.kind == "failed sync" for each in drawn):  # see `faults_of`
+            added = (each for each in added if each.kind != BLACKOUT)
+        return (*drawn, *added)
 
     def faults_of_features(self, last_s: float) -> Iterator[Fault]:
         """Yield the faults that the features add, which begin within `last_s`."""
@@ -139,6 +141,13 @@ class RecordStorm(Storm):
         if MISTAKES in self.features:
             brokers = [each for each in range(1, self.nodes + 1) if each not in self.voters]
             yield from mistakes_of(self.seed, last_s, brokers, len(self.voters))
+        if DEFAULT_SYNC in self.features:
+            yield from blackouts_of(self.seed, last_s)
+
+    @property
+    def syncs(self) -> bool:
+        """Return whether the brokers sync a record before it is committed."""
+        return DEFAULT_SYNC in self.features or syncs(self.seed)
 
     @property
     def voters(self) -> tuple[int, ...]:
@@ -168,7 +177,7 @@ class RecordStorm(Storm):
     @property
     def possible_features(self) -> tuple[str, ...]:
         if self.nodes == 1:
-            return COMPACTED_TRANSACTIONS, AGE, OPERATOR
+            return COMPACTED_TRANSACTIONS, AGE, OPERATOR, DEFAULT_SYNC
         return COMPACTED_TRANSACTIONS, AUTHORIZER, *OF_A_CLUSTER
 
     @property
@@ -188,7 +197,7 @@ class RecordStorm(Storm):
             "a deleted topic is not listed",
             "a new topic is empty",
             "an idle cluster is quiet",
-            "with flush.messages=1, a roll follows the sync of all records",
+            "a roll follows the sync of all records",
             "removal: recovery truncates at an invalid batch",
         )
         if self.nodes > 1:
@@ -207,8 +216,11 @@ class RecordStorm(Storm):
             "transaction.state.log.num.partitions": "2",
             "transaction.abort.timed.out.transaction.cleanup.interval.ms": "500",
             "log.cleaner.backoff.ms": "500",
-            "log.flush.interval.messages": "1" if syncs(self.seed) else str(2**63 - 1),
         }
+        if not self.syncs:
+            settings["kbroker.log.sync"] = "false"
+        elif DEFAULT_SYNC not in self.features:
+            settings["log.flush.interval.messages"] = "1"
         if OPERATOR in self.features or MISTAKES in self.features:
             settings["log.dirs"] = f"{DATA},{MORE_DATA}"
         if MISTAKES in self.features:
@@ -254,7 +266,7 @@ class RecordStorm(Storm):
 
         They stay if a power loss can take them from a replica that has fetched them.
         """
-        if syncs(self.seed) or all(each.kind != "power" for each in self.all_faults):
+        if self.syncs or all(each.kind != "power" for each in self.all_faults):
             return table.CONFIG
         return table.CONFIG | {"delete.retention.ms": str(DAY_MS)}
 
@@ -341,6 +353,7 @@ async def inject(context: Context, fault: Fault) -> None:
         await context.mistakes.make(fault)
     else:
         await befall(context.cluster, fault)
+        context.model.count(f"fault: {BLACKOUT}", times=fault.kind == BLACKOUT)
 
 
 async def check_settled(replicas: Replicas) -> None:
