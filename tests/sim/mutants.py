@@ -68,6 +68,60 @@ class Mutant(NamedTuple):
 
 MUTANTS = [
     Mutant(
+        "kept data is not synced by default",
+        "kbroker/config/topic.py",
+        "syncs = topic.broker.kbroker_log_sync and",
+        "syncs = False and",
+    ),
+    Mutant(
+        "a leader confirms DeleteRecords before its disk has the new log start",
+        "kbroker/broker/handlers/delete_records.py",
+        "is_saved = await _checkpoint(store)",
+        "is_saved = True",
+    ),
+    Mutant(
+        "a follower confirms DeleteRecords before its disk has the new log start",
+        "kbroker/broker/replication/fetcher.py",
+        "if partition.log_start_offset != before[0]:",
+        "if False:",
+        nodes=4,
+        storm="long",
+    ),
+    Mutant(
+        "by default, a follower goes on to the next segment without a sync",
+        "kbroker/broker/partitions/follower_writes.py",
+        "if flush_messages < INT64_MAX and",
+        "if not log.config.syncs_by_default and flush_messages < INT64_MAX and",
+        nodes=3,
+    ),
+    Mutant(
+        "tombstones and markers expire while a replica is away",
+        "kbroker/broker/log_dirs/cleaner.py",
+        "return not partition.is_replicated or set(partition.replicas) <= set(partition.isr)",
+        "return True",
+        nodes=3,
+    ),
+    Mutant(
+        "compaction removes the first batch of a leader epoch",
+        "storage/cleaner/batch_filter.py",
+        "if kept is None and begins_epoch:",
+        "if False:",
+        nodes=3,
+    ),
+    Mutant(
+        "a producer expires by the timestamp of its last record",
+        "storage/producer/state.py",
+        "if written_ms - timestamp <= self.expiration_ms // _RECENT_DIVISOR:",
+        "if True:",
+    ),
+    Mutant(
+        "a coordinator that may be fenced returns the offsets that it last knew",
+        "kbroker/broker/handlers/offset_fetch.py",
+        "if not ctx.services.groups.has_session():",
+        "if False:",
+        nodes=3,
+    ),
+    Mutant(
         "a broker that gets a metadata snapshot ignores dynamic configs",
         "kbroker/broker/node/assembly.py",
         "lambda: image.configs",
@@ -518,6 +572,13 @@ MUTANTS = [
 
 # These are left to a quick deterministic test, whose path is the `scenario`.
 OF_DIRECTED_TESTS = [
+    Mutant(
+        "a new kept cluster has min.insync.replicas=1",  # simulated nodes have no launcher
+        "kbroker/local/cluster/files.py",
+        '_SAFE_MINIMUM: Final = {"min.insync.replicas": "2"}',
+        '_SAFE_MINIMUM: Final = {"min.insync.replicas": "1"}',
+        scenario="tests/kbroker/cli/test_syncing.py",
+    ),
     Mutant(
         "each partition that joins a transaction resets its start time",
         "kbroker/broker/coordinators/transaction/rules.py",
