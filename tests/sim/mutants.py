@@ -279,8 +279,8 @@ MUTANTS = [
     Mutant(
         "a producer snapshot keeps only the last batch of each producer",
         "storage/producer/state_entry.py",
-        "for batch in batches:",
-        "for batch in batches[-1:]:",
+        "for batch, timestamp in rows:",
+        "for batch, timestamp in rows[-1:]:",
         nodes=3,
     ),
     Mutant(
@@ -472,7 +472,7 @@ MUTANTS = [
     Mutant(
         "a follower does not learn of producers",
         "storage/log/follower_append.py",
-        "completed = producers.update(header, batch)",
+        "completed = producers.update(header, batch, now_ms)",
         "completed = None",
         nodes=3,
     ),
@@ -572,6 +572,13 @@ MUTANTS = [
 
 # These are left to a quick deterministic test, whose path is the `scenario`.
 OF_DIRECTED_TESTS = [
+    Mutant(
+        "a broker follows a controller that has lost committed metadata",
+        "controller/raft/leader_check.py",
+        "if reply.conflicts:",
+        "if False:",
+        scenario="tests/kbroker/broker/node/test_restored_controller.py",
+    ),
     Mutant(
         "a new kept cluster has min.insync.replicas=1",  # simulated nodes have no launcher
         "kbroker/local/cluster/files.py",

@@ -237,7 +237,7 @@ def test_a_copy_of_a_compacted_log_must_know_where_an_epoch_begins_unless_there_
     assert min(copy.epochs.bounds()) == (1 if is_damaged else 0, 3)
 
 
-def test_a_follower_that_starts_over_must_know_an_epoch_only_from_its_first_new_batch():
+def test_a_follower_that_starts_over_must_know_the_epoch_of_its_first_new_batch():
     node, *_ = SimCluster(World(1), 3, lambda _: {}).nodes
     partition = empty_partition(node, partition_state(2, (1, 2)), LogConfig())
     history, log = History(partition, Model(print), has_elr=True), partition.log
@@ -258,7 +258,7 @@ def test_a_follower_that_starts_over_must_know_an_epoch_only_from_its_first_new_
     truncate_fully_and_start_at(log, 5, NOW_MS)
     assert log.epochs.latest_epoch is None  # its next fetch would send that as its last epoch
     fetch(7)  # compaction has removed 5 and 6 from its leader
-    assert log.epochs.entries == [(2, 7)]
+    assert log.epochs.entries == [(2, 5)]
 
     log.epochs.clear()  # the batch at 7 stays, and has been compared already
     with pytest.raises(Violation, match="has epoch None for offset 7"):

@@ -107,7 +107,9 @@ class NodeDisk(SimDisk):
     A sync on the event loop of a serving broker ends the simulation: see `loop_syncs.py`.
     """
 
-    def __init__(self, world: World, name: str, is_serving: Callable[[], bool]) -> None:
+    def __init__(
+        self, world: World, name: str, clock: NodeClock, is_serving: Callable[[], bool]
+    ) -> None:
         super().__init__(world.rng(f"disk of {name}"))
         self.sync_s = SYNC_S
         self.call_s = CALL_S
@@ -118,6 +120,7 @@ class NodeDisk(SimDisk):
         self.after_write: Callable[[str, int, int], None]
         self._world = world
         self._name = name
+        self._clock = clock
         self._is_serving = is_serving
         self._times = world.rng(f"times of the disk of {name}")
 
@@ -129,6 +132,7 @@ class NodeDisk(SimDisk):
             self._check_sync(path)
         seconds = self._times.uniform(*(self.sync_s if is_sync else self.call_s))
         self._take(seconds)
+        self.now_ms = self._clock.wall_ms()  # for the times of modification
         self._world.note(f"{self._name} {operation} {path}")
         self.before_call(operation, path)
         try:
@@ -213,11 +217,11 @@ class Node:
     ) -> None:
         self.id = node_id
         self.name = f"node{node_id}"
-        self.disk = NodeDisk(world, self.name, lambda: self.is_ready)
+        self.clock = NodeClock(world)
+        self.disk = NodeDisk(world, self.name, self.clock, lambda: self.is_ready)
         self.observe(Observer())
         self.disk.make_dir(DATA)
         self.disk.fsync_dir("/")
-        self.clock = NodeClock(world)
         self.settings = dict(settings)
         self.cluster_id = CLUSTER  # if its disk is new
         self.topics: tuple[TopicSpec, ...] = ()  # made by the next start
