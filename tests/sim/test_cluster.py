@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from .simulator.cluster import SimCluster
 
 SYNCED = {"log.flush.interval.messages": "1"}
+UNSYNCED = {"kbroker.log.sync": "false"}
 
 
 async def write(cluster: SimCluster, client: Cluster, *values: bytes) -> None:
@@ -132,10 +133,10 @@ def test_unsynced_records_survive_a_kill_but_may_be_lost_in_a_power_loss() -> No
             left.append(len(await written(client)))
 
     for seed in range(1, 6):
-        simulate(partial(story, has_power=False), seed=seed)
+        simulate(partial(story, has_power=False), seed=seed, settings=UNSYNCED)
     assert min(left) < 20
     left.clear()
-    simulate(partial(story, has_power=True))
+    simulate(partial(story, has_power=True), settings=UNSYNCED)
     assert left == [20]
 
 

@@ -56,6 +56,7 @@ class History:
         self.ever_destroyed: set[Record] = set()
         self.ever_flipped: set[Record] = set()  # batches in which a fault has flipped a bit
         self.has_lost = False  # clients may miss a committed record, within a `Limit`
+        self.has_started_over = False  # a replica, at a later offset than it had reached
         self.start_offset = self.end_offset = 0
         config = self.config = model.configs.first(partition.topic, partition.log.config)
         # The segments of internal topics are so large that only their age can finish them.
@@ -431,7 +432,7 @@ class History:
                 raise Violation(f"{replica} has another batch at {record.offset} of {self.name}")
             replica.epochs.add(record)
         for record in self._epoch_starts - replica.compared:  # compacted before it was copied
-            if record.offset < end_offset:
+            if record.offset < end_offset and not any(map(self._is_void, replica.files.records)):
                 replica.compared.add(record)
                 if record.offset >= replica.start_offset:
                     self.count("a copy of a compacted log knows where each epoch begins")

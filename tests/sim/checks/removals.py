@@ -62,6 +62,7 @@ PLACES = {
     "a start replaces the metadata log with its snapshot": ("MetadataLog.recover",),
     "the metadata before a snapshot are deleted": ("MetadataLog.clean",),
 }
+STARTS_OVER = {each for each in PLACES if "starts over" in each}
 # Likewise for metadata snapshots, which stand for the deleted part of that log.
 SNAPSHOT_PLACES = {
     "an old metadata snapshot is deleted": ("MetadataLog.clean",),

@@ -33,7 +33,7 @@ from .history import History
 from .losses import Cause, forget_losses, note_fault, note_start, note_warning
 from .model import Model, Violation
 from .quorum import LOG as METADATA_LOG
-from .removals import PLACES, PREFIX, SNAPSHOT_PLACES, TRIM, place_of
+from .removals import PLACES, PREFIX, SNAPSHOT_PLACES, STARTS_OVER, TRIM, place_of
 from .stored import CLEANED, SEGMENT, SWAPPED, segment_paths
 
 if TYPE_CHECKING:
@@ -258,6 +258,7 @@ class Replicas(Observer):
         if (found := self._in(node, directory)) is None:
             return
         history, replica = found
+        history.has_started_over |= place is not None and place.removeprefix(PREFIX) in STARTS_OVER
         if operation in REMOVALS:
             self._look(history)
             if directory == path:
@@ -455,6 +456,10 @@ class Replicas(Observer):
             if key in self.histories and not self.histories[key].is_whole:
                 continue  # a marker may be lost
             start = max(each.log_start_offset for _, each in replicas)
+            if key in self.histories and self.histories[key].has_started_over:
+                opened = [_open_transactions(each) for _, each in replicas]
+                if any(offset < start for each in opened for offset in each.values()):
+                    continue  # as in Apache Kafka, that replica knows no earlier transaction
             (first_node, first), *others = replicas
             expected = self._transactions(first, start)
             for node, partition in others:
@@ -470,15 +475,20 @@ class Replicas(Observer):
     def _transactions(self, partition: Partition, start: int) -> dict[str, object]:
         """Return a replica's view of its transactions. `start` is the highest log start."""
         return {
-            "open transactions": {
-                producer_id: entry.current_transaction_first_offset
-                for producer_id, entry in partition.log.producers.producers.items()
-                if entry.current_transaction_first_offset is not None
-            },
+            "open transactions": _open_transactions(partition),
             "last stable offset": self._past_gap(
                 partition, max(partition.last_stable_offset, start)
             ),
         }
+
+
+def _open_transactions(partition: Partition) -> dict[int, int]:
+    """Return the first offset of each open transaction, by producer id."""
+    return {
+        producer_id: entry.current_transaction_first_offset
+        for producer_id, entry in partition.log.producers.producers.items()
+        if entry.current_transaction_first_offset is not None
+    }
 
 
 def _changes_segment(operation: str, name: str) -> bool:
