@@ -328,6 +328,8 @@ class Moves:
         if move.future.log_end_offset < move.partition.log_end_offset:
             await self._keep_the_rate()
             self._follow_start(move)
+            if move.future.log_end_offset == move.partition.log_end_offset:
+                return False  # the remaining records were deleted meanwhile
             found = self._next(move)
             content = await trio.to_thread.run_sync(found.read)
             await trio.lowlevel.checkpoint_if_cancelled()

@@ -16,6 +16,7 @@ from kbroker.broker.log_dirs.assignments import Assignments
 from kbroker.broker.log_dirs.moves import COPIED_AT_ONCE_BYTES, Moves
 from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.log_dirs.withdrawals import Withdrawals
+from kbroker.broker.partitions.deletion import delete_records
 from kbroker.broker.partitions.partition import Partition
 from kbroker.broker.partitions.table import PartitionTable
 from kbroker.compat.kit.waiting import TIMEOUT_S
@@ -184,6 +185,37 @@ async def test_the_directory_assignment_is_reverted_if_the_log_fails_at_the_end_
     assert rig.moves.get(rig.partition) is None
     await let_time_pass_until(lambda: len(rig.controller.told) == 2)
     assert [directory for _, directory in rig.controller.told] == [TARGET, HOME]
+
+
+async def test_a_move_ends_although_all_records_are_deleted_while_it_keeps_its_rate(
+    autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
+) -> None:
+    rig = MovablePartition()
+    rig.append(3)
+    rig.set_rate(1, "")
+    await rig.start(nursery)
+    rig.controller.may_answer.set()
+    rig.moves.begin(rig.partition, rig.target)
+    move = rig.moves.get(rig.partition)
+    await let_time_pass_until(lambda: move.future.log_end_offset == 1)
+    await trio.sleep(1)
+    delete_records(rig.partition, 3)
+    await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
+    assert (rig.partition.log.directory.log_dir, rig.partition.log_start_offset) == ("/target", 3)
+
+
+async def test_a_move_stores_a_log_start_offset_that_has_risen_just_before_its_end(
+    autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
+) -> None:
+    rig = MovablePartition()
+    rig.append(3)
+    await rig.start(nursery)
+    rig.moves.begin(rig.partition, rig.target)
+    await rig.controller.was_told.wait()
+    delete_records(rig.partition, 2)
+    rig.controller.may_answer.set()
+    await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
+    assert rig.disk.read_file("/target/log-start-offset-checkpoint") == b"0\n1\nt 0 2\n"
 
 
 async def test_records_appended_while_a_move_waits_for_the_controller_are_copied_too(

@@ -4,19 +4,12 @@ import errno
 from random import Random
 
 import pytest
-import trio
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until_async
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.alter_replica_log_dirs import (
-    AlterReplicaLogDir,
-    AlterReplicaLogDirsRequest,
-    AlterReplicaLogDirsResponse,
-    AlterReplicaLogDirTopic,
-)
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
-from tests.sim.simulator.cluster import DATA, MORE_DATA, simulate
+from tests.sim.simulator.cluster import simulate
 
 from .damaged import A, B, filled, replica, run, start, state, stop, until
 from .replicated import TOPIC, ask, create, produce
@@ -96,23 +89,3 @@ def test_a_replica_that_has_missed_a_deletion_joins_the_isr_only_with_the_new_st
         assert await start_offset_after_power_loss(cluster, B) == START
 
     run(story)
-
-
-@pytest.mark.parametrize("delay_ms", range(0, 60, 6))
-def test_records_that_are_deleted_during_a_move_stay_deleted_in_the_new_directory(delay_ms):
-    async def story(cluster):
-        await cluster.ready()
-        await create(cluster, replicas=1)
-        await produce(cluster, A, b"a", b"b")
-        source = replica(cluster, A).log.directory.log_dir
-        (target,) = {DATA, MORE_DATA} - {source}
-        move = AlterReplicaLogDir(target, [AlterReplicaLogDirTopic(TOPIC, [0])])
-        await ask(cluster, A, AlterReplicaLogDirsRequest([move]), AlterReplicaLogDirsResponse)
-        await trio.sleep(delay_ms / 1000)
-        assert (
-            not (await delete(cluster, 1)).error_code or not (await delete(cluster, 1)).error_code
-        )
-        await until(lambda: replica(cluster, A).log.directory.log_dir == target)
-        assert await start_offset_after_power_loss(cluster, A) == 1
-
-    simulate(story, settings=lambda _: {"log.dirs": f"{DATA},{MORE_DATA}"})
