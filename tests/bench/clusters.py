@@ -67,7 +67,7 @@ def replication(columns: list[Column], folder: Path, sizes: Sizes) -> Results:
                 cluster_admin.create(clusters[name], topic, partitions)
                 run = partial(producers[name], topic, records, RECORD_BYTES)
                 least = sizes.replicated_warm_ups if is_fresh and name == PEER else STEADY_RUNS
-                runs = _warm_up(run, least, sizes.replicated_warm_ups_max)
+                runs = warm_up(run, least, sizes.replicated_warm_ups_max)
                 if is_fresh:
                     yield name, runs[0].findings(f"{row}.first")
                 yield name, Findings({f"{row}.warm-up": len(runs) * sizes.replicated_bytes / 1e9})
@@ -85,7 +85,7 @@ def _cluster(column: Column, folder: Path) -> AbstractContextManager[list[Node]]
     return cluster_admin.running(own, ours=ours, settings=settings, python=column.python)
 
 
-def _warm_up(run: Callable[[], load.Work], least: int, most: int) -> list[load.Work]:
+def warm_up(run: Callable[[], load.Work], least: int, most: int) -> list[load.Work]:
     """Repeat a run until the brokers have nearly stopped compiling, and return all runs."""
     runs = [run() for _ in range(least)]
     while mean(each.jit_share for each in runs[-STEADY_RUNS:]) > REPLICATED_JIT_SHARE_MAX:

@@ -127,8 +127,8 @@ PARTS = {
         "`log.flush.interval.messages=1`. Unsynced is `--no-sync`, and Apache Kafka's default. "
         f"Each broker has one long-lived Java producer, which writes {_FULL.synced_bytes // 10**6} "
         f"MB of 1 KB records in a run, with `acks=all` and default batches. A run of single "
-        f"records has {_FULL.synced_records:,} of 100 B. The four brokers take turns, after three "
-        "rounds to warm up.",
+        f"records has {_FULL.synced_records:,} of 100 B. The four brokers take turns, after "
+        "warming up as in the part `replication`.",
         (*_synced("on", "synced", 1.3), *_synced("off", "unsynced", None)),
     ),
     "keyed": Part(

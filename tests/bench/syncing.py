@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
+from functools import partial
 from typing import TYPE_CHECKING
 
 from tests.bench import admin, load
-from tests.bench.clusters import turns
+from tests.bench.clusters import STEADY_RUNS, turns, warm_up
 from tests.bench.findings import Findings
 from tests.bench.rows import PEER
 from tests.bench.sizes import HEADLINE_ROUNDS
@@ -22,7 +23,6 @@ if TYPE_CHECKING:
 
 RECORD_BYTES = 1000
 PARTITIONS = {"bench-1": 1, "bench-12": 12}
-WARM_UP_ROUNDS = 3
 
 
 def compare(columns: list[Column], folder: Path, sizes: Sizes) -> Results:
@@ -41,11 +41,13 @@ def compare(columns: list[Column], folder: Path, sizes: Sizes) -> Results:
                 admin.create_topics(broker, PARTITIONS, a_request=1)
                 admin.await_leaders(broker, PARTITIONS)
                 produce = stack.enter_context(load.producer(broker, acks="all"))
+                for topic in PARTITIONS:
+                    run = partial(produce, topic, sizes.synced_bytes // RECORD_BYTES, RECORD_BYTES)
+                    warm_up(run, STEADY_RUNS, sizes.replicated_warm_ups_max)
+                load.single(broker, "bench-1", 0, sizes.single_warm_up, 1, acks=-1)
                 sides.append((column.name, f"syncing.{way}", broker, produce))
-        for number, (name, *side) in enumerate(turns(sides, WARM_UP_ROUNDS + HEADLINE_ROUNDS)):
-            found = _round(*side, sizes)
-            if number >= WARM_UP_ROUNDS * len(sides):
-                yield name, found
+        for name, *side in turns(sides, HEADLINE_ROUNDS):
+            yield name, _round(*side, sizes)
 
 
 def _round(

@@ -234,7 +234,7 @@ def test_latency_percentiles_are_computed_from_the_sorted_samples() -> None:
 @pytest.mark.parametrize(("compiling_runs", "expected"), [(0, 4), (5, 8), (20, 10)])
 def test_a_cluster_warms_up_until_it_stops_compiling_within_limits(compiling_runs, expected):
     runs = (load.Work(1, 1, 1, 1, 0.5 * (number < compiling_runs)) for number in range(20))
-    assert len(clusters._warm_up(runs.__next__, 4, 10)) == expected
+    assert len(clusters.warm_up(runs.__next__, 4, 10)) == expected
 
 
 @pytest.mark.slow
