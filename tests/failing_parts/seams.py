@@ -29,6 +29,7 @@ from kbroker.broker.coordinators.group.classic.group import ClassicGroup
 from kbroker.broker.coordinators.group.shard import GroupShard
 from kbroker.broker.coordinators.transaction.shard import TransactionShard
 from kbroker.broker.errors import refusal
+from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.partitions.fetch_sessions import FetchPartition
 from kbroker.broker.partitions.partition import Partition
 from kbroker.controller.image.metadata_image import MetadataImage
@@ -65,6 +66,8 @@ _REPLAYS: Final = {
         TransactionShard.replay_written,
     )
 }
+# One file has the offsets of all parts, so they succeed or fail together.
+_CHECKPOINT: Final = LogStore.write_offset_checkpoints.__qualname__
 # The attributes that show which part an object concerns.
 _ATTRIBUTES: Final = (
     "topic",
@@ -213,13 +216,13 @@ def _catch_all_lines(path: str) -> set[int]:
 
 
 def _serves_a_request(frame: FrameType) -> bool:
-    """Return True if the frame serves a request, rather than background work or a replay."""
+    """Return True if the frame serves a request, and no replay or checkpoint."""
     caller: FrameType | None = frame
     while caller is not None:
         code = caller.f_code
         if code.co_filename.startswith(_SERVER):
             return True
-        if code.co_qualname in _REPLAYS:
+        if code.co_qualname in _REPLAYS or code.co_qualname == _CHECKPOINT:
             return False
         caller = caller.f_back
     return False

@@ -106,4 +106,4 @@ class DelayedProduce(DelayedOperation[ProduceResponse | None]):
 
 
 def _needs_followers(acks: int, pending: list[PendingAck]) -> bool:
-    return acks == ACKS_ALL and any(partition.is_replicated for partition, _, _ in pending)
+    return acks == ACKS_ALL and any(each.followers is not None for each, _, _ in pending)
