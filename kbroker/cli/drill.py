@@ -1,7 +1,7 @@
 """`kbroker drill -- COMMAND`: runs a test suite or a service through one fault after another.
 
 The exit status is 65 if a drill or the baseline run has failed, 1 if the time budget ended before
-any drill had injected its fault, and 128 + n after signal n.
+any drill had injected its fault or a suite has used no broker, and 128 + n after signal n.
 """
 
 from __future__ import annotations

@@ -359,8 +359,12 @@ class DrillReport:
 
     @property
     def has_shown_nothing(self) -> bool:
-        """True if the run ended with untried scenarios, before any drill had injected its fault."""
-        if not self.untried or any(each.result != "not reached" for each in self.drills[1:]):
+        """True if no drill has injected its fault, for lack of time or as no broker was used."""
+        if any(each.result != "not reached" for each in self.drills[1:]):
+            return False
+        if not self.is_service and self.drills[1:] and self.drills[0].result == "not reached":
+            return True
+        if not self.untried:
             return False
         # Without a search, a shard may have no essential fault that the service can meet.
         return self.order is not None or self.shard is None

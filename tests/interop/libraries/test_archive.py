@@ -79,7 +79,7 @@ def test_the_archives_compat_command_finds_no_difference_in_its_broker(user):
 
 
 def test_the_archives_drill_command_runs_a_command_and_writes_the_page(user):
-    script = "kbroker drill --only lost-response --report r.html -- env && cat r.html"
+    script = "kbroker drill --only lost-response --report r.html -- env; test $? = 1 && cat r.html"
     done = user.run("sh", "-c", script)
     assert done.returncode == 0, done.stdout
     assert "not reached" in done.stdout

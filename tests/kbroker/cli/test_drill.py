@@ -263,8 +263,8 @@ def test_a_failure_has_status_65_and_is_in_all_three_files(capsys, tmp_path):
     assert "<html" in (tmp_path / "report").read_text("utf-8")
 
 
-def test_a_suite_that_uses_no_broker_gets_a_warning_and_no_ok(capsys):
-    assert main(["drill", "--only", "eviction", *python("")]) == 0
+def test_a_suite_that_uses_no_broker_gets_status_1_and_no_ok(capsys):
+    assert main(["drill", "--only", "eviction", *python("")]) == 1
     baseline, eviction, *_ = capsys.readouterr().out.splitlines()
     assert "not reached: WARNING" in baseline
     assert "not reached" in eviction

@@ -255,7 +255,7 @@ ACLS = (
     [
         (("run", *ACLS), "", True),
         (("run", *ACLS, "--nodes=1"), "", True),
-        (("drill", *ACLS, "--only=lost-response"), "", True),
+        (("drill", *ACLS, "--only=baseline"), "", True),
         (("run", *ACLS), LOGIN, False),
         (("run", "--secure"), "", False),
         (("run",), "", False),
