@@ -287,10 +287,11 @@ def _without_records(header: BatchHeader) -> Kept:
 
 
 def _epoch_start(header: BatchHeader) -> Kept:
-    """Build an empty batch with only the base offset and the leader epoch of `header`.
+    """Build an empty batch with only the offsets and the leader epoch of `header`.
 
     It stays for good. With a producer it would keep a marker from expiring, and with a timestamp it
-    would mislead searches by time.
+    would mislead searches by time. With fewer offsets, a copy could end within the batch of a
+    replica that has not compacted it, and could not follow that replica.
     """
     batch = encode_batch(
         b"",
@@ -299,7 +300,7 @@ def _epoch_start(header: BatchHeader) -> Kept:
         attributes=0,
         codec=Codec.NONE,
         level=None,
-        last_offset_delta=0,
+        last_offset_delta=header.last_offset_delta,
         base_timestamp=NO_TIMESTAMP,
         max_timestamp=NO_TIMESTAMP,
         producer_id=NO_PRODUCER_ID,
@@ -307,4 +308,4 @@ def _epoch_start(header: BatchHeader) -> Kept:
         base_sequence=NO_SEQUENCE,
         record_count=0,
     )
-    return Kept(batch, NO_TIMESTAMP, header.base_offset)
+    return Kept(batch, NO_TIMESTAMP, header.last_offset)

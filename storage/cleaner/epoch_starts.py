@@ -33,7 +33,8 @@ def read_past_epoch_starts(
     """
     found = log.read(offset, max_bytes, end_offset=end_offset, min_one=min_one)
     start = log.epochs.next_start(offset)
-    if found.records is None or start is None or start >= end_offset:
+    begins_empty = found.first_batch_bytes == HEADER  # its epoch may start before `offset`
+    if found.records is None or not (begins_empty or (start is not None and start < end_offset)):
         return found
     behind = offset
     with suppress(CorruptBatch):  # the read that gets to the damage reports it
@@ -55,13 +56,15 @@ def _skip(log: Log, offset: int, found: FetchSlice, high_watermark: int) -> int:
         )
     )
     for header in islice(headers, SKIPPED_MAX):
+        start = log.epochs.next_start(header.base_offset)  # within the batch, if the log starts so
         is_empty = header.magic == MAGIC and not header.record_count
         if (
             not is_empty
             or header.leader_epoch <= 0
             or header.producer_id != NO_PRODUCER_ID
             or header.next_offset >= high_watermark
-            or log.epochs.next_start(header.base_offset) != header.base_offset
+            or start is None
+            or start > header.last_offset
         ):
             break
         offset = header.next_offset

@@ -23,12 +23,19 @@ class FetchSlice:
     `segment_base_offset` and `position` locate the first batch, like Kafka's LogOffsetMetadata.
     """
 
-    __slots__ = ("position", "records", "segment_base_offset")
+    __slots__ = ("first_batch_bytes", "position", "records", "segment_base_offset")
 
-    def __init__(self, records: FileRange | None, segment_base_offset: int, position: int) -> None:
+    def __init__(
+        self,
+        records: FileRange | None,
+        segment_base_offset: int,
+        position: int,
+        first_batch_bytes: int = 0,
+    ) -> None:
         self.records = records
         self.segment_base_offset = segment_base_offset
         self.position = position
+        self.first_batch_bytes = first_batch_bytes
 
     def is_at_end(self, segments: Segments, offset: int) -> bool:
         """Return True if this read of `offset` began behind the last batch of the log.
@@ -72,7 +79,7 @@ def read_slice(
                     return FetchSlice(None, segment.base_offset, position)
                 content = read[:size] if size <= len(read) else None
                 records = FileRange(segment.file, position, size, content)
-                return FetchSlice(records, segment.base_offset, position)
+                return FetchSlice(records, segment.base_offset, position, batch_size)
             # The rest of the segment was compacted away or is lost: go on with the next.
             behind = segments.after(segment)
             is_torn = found is not None

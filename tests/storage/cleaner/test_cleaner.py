@@ -32,7 +32,12 @@ from kbroker.storage.log.timestamp_search import (
     offset_for_timestamp,
     offset_of_max_timestamp,
 )
-from kbroker.storage.log.truncation import restart, truncate_to, truncation
+from kbroker.storage.log.truncation import (
+    increment_log_start_offset,
+    restart,
+    truncate_to,
+    truncation,
+)
 from kbroker.storage.record.any_format import batches, header_of, records
 from kbroker.storage.record.batch import BatchHeader, Record
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
@@ -421,6 +426,24 @@ def test_a_consumer_is_sent_no_empty_epoch_start_but_the_one_at_the_high_waterma
                 sent.append(header.base_offset)
                 offset = header.next_offset
         assert sent == [each for each in (*left(log), end_offset - 1) if each >= first]
+
+
+@pytest.mark.parametrize("log_start_offset", [0, 1])
+def test_an_empty_epoch_start_keeps_its_offsets_and_is_not_sent_from_any_of_them(
+    log_start_offset: int,
+) -> None:
+    disk = new_disk()
+    log = open_at(disk, COMPACT)
+    batch = build_batch([NewRecord(NOW_MS, b"a", b"1")] * 3)
+    append_batch(log, memoryview(batch), leader_epoch=1, now_ms=NOW_MS)
+    write(log, (b"a", b"2"), epoch=1)
+    log.roll(NOW_MS)
+    assert clean(disk, log, NOW_MS)
+    assert [header_of(each).next_offset for each in log.batches(0)] == [3, 4]
+    increment_log_start_offset(log, log_start_offset)
+    for offset in range(log_start_offset, 4):
+        found = read_past_epoch_starts(log, offset, 1, end_offset=4, high_watermark=4, min_one=True)
+        assert header_of(memoryview(found.records.read())).base_offset == 3
 
 
 def test_a_compacted_segment_keeps_the_witness_of_its_transaction_index() -> None:

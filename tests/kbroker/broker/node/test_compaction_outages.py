@@ -4,7 +4,9 @@ import pytest
 import trio
 
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.waiting import until_async
 from kbroker.storage.record.any_format import batches, records
+from kbroker.storage.record.batch import HEADER
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from kbroker.wire.messages.produce import ProduceResponse
@@ -141,3 +143,30 @@ def test_a_former_leader_truncates_behind_a_leader_that_has_copied_a_compacted_l
         assert (b"committed" in served.values()) == (log_start_offset == 0)
 
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=120)
+
+
+def test_a_copy_that_ends_with_an_emptied_batch_follows_a_leader_that_has_all_of_that_batch():
+    async def story(cluster):
+        await create_on(cluster, [2, 1])
+        cluster.node(2).stop()
+        await cluster.node(2).ended()
+        await start(cluster, 2)
+        await in_sync(cluster, 1, 2)
+        batch = build_batch([NewRecord(cluster.node(1).clock.wall_ms(), b"filler", b"")] * 5)
+        await ask(cluster, 1, request_for.produce(TOPIC, batch), ProduceResponse)
+        await compact_often(cluster, 1)
+        cluster.node(3).disk.sync_s = (0.1, 0.1)
+        assert not await reassign(cluster, 1, [1, 2, 3])
+        await until_async(lambda: any(each.log_size for each in cluster.node(3).partitions))
+        cluster.node(1).kill()
+        assert len(log_of(cluster.node(3))) == HEADER
+
+        await led(cluster, 2, by=2)
+        await in_sync(cluster, 2, 2)
+        assert log_of(cluster.node(3))[HEADER:] == log_of(cluster.node(2))[len(batch) :]
+
+    def with_a_late_cleaner(node_id):
+        late = {"log.cleaner.backoff.ms": "3600000"} if node_id > 1 else {}
+        return {**settings(node_id), "replica.fetch.max.bytes": "1", **late}
+
+    simulate(story, nodes=CONTROLLER, settings=with_a_late_cleaner, limit_s=120)
