@@ -303,6 +303,20 @@ def test_a_record_that_the_leader_lost_before_the_commit_supersedes_only_where_i
         compact(history, follower, OLD)
 
 
+@pytest.mark.parametrize("is_needed", [False, True])
+def test_a_marker_may_expire_only_when_the_records_of_its_transaction_are_gone(is_needed):
+    history = lose_record(1, [TWO, COMMIT], failed=1)
+    history.is_compacted, history.end_offset = True, 0
+    history.config = replace(history.config, delete_retention_ms=1000)
+    _, leader, _ = history.replicas.values()
+    leader.files.records = {IN_TRANSACTION, ABORT_MARKER}
+    history.commit(leader, end_offset=3)
+    if not is_needed:
+        compact(history, leader, IN_TRANSACTION)
+    with pytest.raises(Violation, match="node2 has removed") if is_needed else nullcontext():
+        compact(history, leader, ABORT_MARKER)
+
+
 def test_a_commit_counts_though_its_leader_resigns_before_the_next_look(monkeypatch):
     cluster = SimCluster(World(1), 3, lambda _: {})
     state = partition_state(3, (1, 2, 3))

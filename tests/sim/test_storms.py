@@ -35,6 +35,7 @@ from .faults.drawn import Fault, overloads_of
 from .faults.features import (
     AGE,
     AUTHORIZER,
+    BUSY_STARTS,
     COMPACTED_TRANSACTIONS,
     FULL_DISK,
     MISTAKES,
@@ -337,6 +338,12 @@ KEPT = {
             Fault(0.581, "slow", 12.647, 2),
         ),
         features=(AGE, RANDOM_TURNS),
+    ),
+    "the model dated a marker's expiry by the clock of its writer, which was hours ahead": (
+        replace(
+            RecordStorm.of(33, nodes=3),
+            features=(COMPACTED_TRANSACTIONS, AUTHORIZER, AGE, OPERATOR, BUSY_STARTS, RANDOM_TURNS),
+        )
     ),
     "nobody restarted a node that was still closing its logs when the faults ended": ShareStorm(
         1418048067,

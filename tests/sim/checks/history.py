@@ -267,6 +267,9 @@ class History:
 
     def _is_past_its_horizon(self, replica: Replica, record: Record) -> bool:
         """Return whether a record is a tombstone or a marker that compaction need not keep."""
+        if record.is_marker and self.config.delete_retention_ms < RUN_MS_MAX:
+            # Its timestamp and its horizon may come from clocks that are further apart than that.
+            return not acts_on(record, replica.files.records)
         is_kept_for_a_time = record.is_marker or record.value is None
         return (
             is_kept_for_a_time and self._age_ms(replica, [record]) > self.config.delete_retention_ms

@@ -33,7 +33,7 @@ def obsolete_in(log: set[Record]) -> set[Record]:
 
 
 def acts_on(record: Record, log: set[Record]) -> bool:
-    """Return whether a tombstone or a marker that follows this log acts on a record in it."""
+    """Return whether a marker, or a tombstone behind this log, acts on a record in the log."""
     if record.is_marker:
         return record in markers_of(log | {record}).values()
     return any(each.key == record.key and each.value is not None for each in log)
