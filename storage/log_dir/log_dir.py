@@ -229,7 +229,8 @@ class LogDir:
             if self._disk.is_dir(path):
                 self.logs.found[key] = path  # so that no other directory creates it
             raise
-        self.add_log(log)
+        if self.add_log(log):
+            self.checkpoints.write_offsets()
         return log
 
     def plan_recovery(
@@ -238,7 +239,7 @@ class LogDir:
         """Return a call that opens a stored log which may need a recovery. Else use `open_log`.
 
         The call blocks, and may run in a thread while the other logs are in use. Pass its result
-        to `add_log`. Both raise like `open_log`.
+        to `add_log`. It raises like `open_log`.
         """
         path = self.logs.found.get(key)
         closed = None if path is None else self.closed_logs.by_path.get(path)
@@ -259,11 +260,11 @@ class LogDir:
             is_copy=is_copy,
         )
 
-    def add_log(self, log: Log) -> None:
-        """Take a log that was just opened into use. Raises DiskError on failure."""
+    def add_log(self, log: Log) -> bool:
+        """Add a log that was just opened. Return True if the offsets must be checkpointed first."""
         self.logs.add(log)
         self.checkpoints.queue[log] = None  # a checkpoint skips a log that is still being opened
-        self._check_recovery_point((log.topic, log.partition), log)
+        return self._is_checkpoint_ahead(log)
 
     def _check_not_merged(self, path: str) -> None:
         if self._may_have_merged:
@@ -347,7 +348,8 @@ class LogDir:
                 self.deletions.add(path, now_ms, is_dir=True)  # partly created
             raise
         self.futures.add(log)
-        self._check_recovery_point(key, log)
+        if self._is_checkpoint_ahead(log):
+            self.checkpoints.write_offsets()
         return log
 
     def _open(
@@ -422,10 +424,10 @@ class LogDir:
             goes_on=goes_on,
         )
 
-    def _check_recovery_point(self, key: Partition, log: Log) -> None:
-        """Fix a checkpoint beyond the log end, or recovery would trust unsynced appends."""
-        if (self.checkpoints.recovery_point(key) or 0) > log.log_end_offset:
-            self.checkpoints.write_offsets()
+    def _is_checkpoint_ahead(self, log: Log) -> bool:
+        """Return True if a recovery would trust unsynced appends, since the log ends too early."""
+        recovery_point = self.checkpoints.recovery_point((log.topic, log.partition))
+        return (recovery_point or 0) > log.log_end_offset
 
     def promote_future(self, topic: str, partition: int) -> Log:
         """Make the future log the partition's log. All others must already be set aside.

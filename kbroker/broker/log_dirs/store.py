@@ -260,11 +260,12 @@ class LogStore(DefaultOwner):
             log = await trio.to_thread.run_sync(recovery)
         except OutOfDescriptors:
             return None  # `open` closes other files, which a thread must not do
+        log.owner = self
+        if self.directory_of(log) is not None and directory.add_log(log):
+            await self.write_offset_checkpoints(directory)
         if self.directory_of(log) is None:
             log.fail(DiskError(directory.path, "the log directory has failed"))
             raise OfflineLogDir(f"log directory {directory.path} is offline")
-        log.owner = self
-        directory.add_log(log)
         return log
 
     async def forget_predecessor(self, topic: str, index: int) -> None:
