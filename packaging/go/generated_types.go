@@ -19,7 +19,8 @@ type Header struct {
 
 // NewRecord holds a record to write. The timestamp is in milliseconds since the Unix epoch. With a
 // subject, a version or a Protobuf message, the key or value is JSON text for that schema. If
-// `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding.
+// `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding. With `skip_rules`, it is
+// written unchanged although a rule of its schema encrypts or changes it.
 type NewRecord struct {
 	Value        []byte   `json:"value"`
 	Key          []byte   `json:"key,omitempty"`
@@ -33,6 +34,7 @@ type NewRecord struct {
 	ValueVersion *int     `json:"value_version,omitempty"`
 	ValueMessage string   `json:"value_message,omitempty"`
 	Decimals     string   `json:"decimals,omitempty"`
+	SkipRules    *bool    `json:"skip_rules,omitempty"`
 }
 
 // NewGap holds offsets to leave without records, as compaction does.

@@ -55,7 +55,7 @@ _FIELDS_OF = {
     )
     for part in PARTS
 }
-SCHEMA_FIELDS = frozenset((*_FIELDS_OF["key"], *_FIELDS_OF["value"], "decimals"))
+SCHEMA_FIELDS = frozenset((*_FIELDS_OF["key"], *_FIELDS_OF["value"], "decimals", "skip_rules"))
 RECORD_FIELDS = frozenset(
     (
         *("topic", "partition", "timestamp", "key", "value", "headers", "keep_schema_ids"),
@@ -127,6 +127,7 @@ class JsonPart(NamedTuple):
     subjects: tuple[str, ...] = ()  # of that topic, and of the one that it was exported from
     schema_hash: str | None = None
     original: bytes | None = None  # the payload, if decoding has left out some of it
+    skips_rules: bool = False  # of the schema's data contract
 
 
 class SchemaContext(NamedTuple):
@@ -366,6 +367,10 @@ def _json_part(
         decimals = context.defaults.get("decimals")
     if decimals not in (None, *DECIMAL_FORMS):
         raise UserError(f'{where}: decimals must be "text" or "bytes".')
+    if (skips_rules := record.get("skip_rules")) is None:
+        skips_rules = context.defaults.get("skip_rules", False)
+    if not isinstance(skips_rules, bool):
+        raise UserError(f"{where}: skip_rules must be true or false.")
     if not isinstance(schema_hash := record.get(f"{name}_schema_hash"), str | None):
         raise UserError(f"{where}: {name}_schema_hash must be a string.")
     original = None
@@ -383,6 +388,7 @@ def _json_part(
     return JsonPart(
         *(name, content, schema, message, branches, where, context.position, decimals),
         *(form, context.topic, subjects, schema_hash if form is Form.DECODED else None, original),
+        skips_rules,
     )
 
 

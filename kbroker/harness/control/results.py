@@ -27,7 +27,8 @@ class NewRecord(TypedDict):
     """A record to write. The timestamp is in milliseconds since the Unix epoch.
 
     With a subject, a version or a Protobuf message, the key or value is JSON text for that schema.
-    If `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding.
+    If `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding. With `skip_rules`,
+    it is written unchanged although a rule of its schema encrypts or changes it.
     """
 
     value: bytes | None
@@ -42,6 +43,7 @@ class NewRecord(TypedDict):
     value_version: NotRequired[int | None]
     value_message: NotRequired[str | None]
     decimals: NotRequired[str | None]
+    skip_rules: NotRequired[bool | None]
 
 
 class NewGap(TypedDict):

@@ -73,6 +73,7 @@ _DEFAULT_FIELDS: Final = (
     "value_version",
     "value_message",
     "decimals",
+    "skip_rules",
     "keep_schema_ids",
     *FORM_FIELDS,
 )

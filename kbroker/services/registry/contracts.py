@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 from .errors import Code, RegistryError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
 Fields: TypeAlias = dict[str, Any]
 
@@ -23,6 +23,7 @@ _MODES: Final = {
     "domainRules": _DATA_MODES,
     "encodingRules": _DATA_MODES,
 }
+_FIELD_RULE_TYPES: Final = ("ENCRYPT", "CEL_FIELD")  # with tags, only for fields that have one
 
 
 def metadata_from(given: object) -> Fields | None:
@@ -99,6 +100,29 @@ def merged_rule_set(*layers: Fields | None) -> Fields | None:
             merged[phase] = [r for r in merged.get(phase, ()) if r.get("name") not in names] + rules
         merged["enableAt"] = each.get("enableAt", merged.get("enableAt"))
     return _without_empty(**merged) if given else None
+
+
+def write_transforms(
+    rule_set: Fields | None, metadata: Fields | None, texts: Sequence[str]
+) -> tuple[str, ...]:
+    """Name the rules by which a client may change a value before it writes it.
+
+    `texts` are the schema and its references. A tag counts as used if it occurs anywhere in them.
+    """
+    if rule_set is None or rule_set.get("enableAt", "ALL") not in ("ALL", "CLIENT"):
+        return ()
+    texts = [*texts, *hashed_parts((metadata or {}).get("tags"))]
+
+    def may_apply(rule: Fields) -> bool:
+        tags = rule.get("tags") if rule.get("type") in _FIELD_RULE_TYPES else None
+        return not tags or any(tag in text for tag in tags for text in texts)
+
+    return tuple(
+        rule.get("name", "")
+        for rule in (*rule_set.get("domainRules", ()), *rule_set.get("encodingRules", ()))
+        if rule["kind"] == "TRANSFORM" and rule["mode"] != "READ" and not rule["disabled"]
+        if may_apply(rule)
+    )
 
 
 def property_of(metadata: Fields | None, name: str) -> str | None:

@@ -51,11 +51,22 @@ def encode_record(record: GivenRecord, find: Find) -> GivenRecord:
     for part in record.unencoded:
         try:
             schema_id, source = find(part.schema)
+            _check_transforms(source, part)
             payload = encode_payload(source, part)
             record = framed(record, part.name, schema_id, payload)
         except (ValueError, RecursionError, RegistryError) as error:
             raise refusal(part, error) from error
     return record._replace(unencoded=()) if record.unencoded else record
+
+
+def _check_transforms(source: Source, part: JsonPart) -> None:
+    """Raise ValueError if a rule must change the part, unless it was decoded from its result."""
+    if source.transforms and not part.skips_rules and part.schema_hash != schema_hash(source):
+        raise ValueError(
+            f"its rule {source.transforms[0][:100]!r} encrypts or changes data, and kbroker runs "
+            'no rules. To write it unchanged, give the record "skip_rules": true, or give kbroker '
+            "produce --skip-rules"
+        )
 
 
 def refusal(part: JsonPart, error: Exception) -> InvalidArgument:
@@ -88,7 +99,7 @@ def no_subject(subject: str, known: Collection[str]) -> ValueError:
 @lru_cache(32)
 def schema_hash(source: Source) -> str:
     """Identify a schema in any registry. A GUID would depend on the versions of its references."""
-    content = json.dumps([source.type, source.text, sorted(source.imports)])
+    content = json.dumps([source.type, source.text, sorted(source.imports), *source.transforms])
     return hashlib.sha256(content.encode()).hexdigest()[:16]
 
 

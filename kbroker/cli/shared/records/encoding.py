@@ -49,6 +49,7 @@ PAUSE_S: Final = 0.1
 SUBJECTS_S: Final = 10.0  # to read the subjects of the cluster's own registry
 _IMPLIES: Final = "implies --encode, unless --json or a subject is given"
 _OPTIONS: Final = [f"{part}_{each}" for part in PARTS for each in ("subject", "version", "message")]
+_HINTS: Final = ("decimals", "skip_rules")  # options for keys and values alike
 
 
 def add_encode(parser: argparse.ArgumentParser) -> None:
@@ -81,6 +82,13 @@ def add_encode(parser: argparse.ArgumentParser) -> None:
         f"{_IMPLIES} (default: text, but bytes in a named branch of a union)",
     )
     parser.add_argument(
+        "--skip-rules",
+        action="store_true",
+        default=None,
+        help="write JSON unchanged although a rule of its schema encrypts or changes it; "
+        f"{_IMPLIES} (default: it is refused)",
+    )
+    parser.add_argument(
         "--keep-schema-ids",
         action="store_true",
         help="with --json: do not check the schema ids of exported records against the registry",
@@ -95,10 +103,10 @@ def add_encode(parser: argparse.ArgumentParser) -> None:
 
 def schema_context(arguments: argparse.Namespace) -> SchemaContext:
     defaults = {n: value for n in _OPTIONS if (value := getattr(arguments, n)) is not None}
-    is_hinted = arguments.registry_url is not None or arguments.decimals is not None
+    hints = {n: value for n in _HINTS if (value := getattr(arguments, n)) is not None}
+    is_hinted = arguments.registry_url is not None or bool(hints)
     encodes_values = arguments.encode or (is_hinted and not arguments.json and not defaults)
-    if arguments.decimals is not None:
-        defaults["decimals"] = arguments.decimals
+    defaults |= hints
     has_registry = bool(encodes_values or defaults or registry_url(arguments))
     return SchemaContext(
         arguments.topic, has_registry, defaults, encodes_values, keeps_ids=arguments.keep_schema_ids

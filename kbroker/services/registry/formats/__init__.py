@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 from kbroker.common.extras import needs_extra
 from kbroker.services.registry.budget import Budget, TooCostly, pay, within
 from kbroker.services.registry.cache import SizedCache
+from kbroker.services.registry.contracts import write_transforms
 from kbroker.services.registry.errors import Code, InvalidSchema, RegistryError
 from kbroker.services.registry.schema import AVRO, JSON, SCHEMA_BYTES_MAX, Reference, Schema
 
@@ -29,12 +30,13 @@ _PARSED_BYTES_PER_BYTE: Final = 64
 
 
 class Source(NamedTuple):
-    """Everything that the result of parsing depends on."""
+    """Everything that the results of parsing and encoding depend on."""
 
     type: str
     text: str
     imports: Imports
     mode: Mode
+    transforms: tuple[str, ...] = ()  # the names of the rules that change a value that is written
 
     @property
     def size(self) -> int:
@@ -49,9 +51,12 @@ def parse(schema: Schema, resolve: Resolve, mode: Mode = Mode.STORED) -> Parsed:
 def source_of(schema: Schema, resolve: Resolve, mode: Mode = Mode.STORED) -> Source:
     """Resolve the references of a schema. Raises RegistryError."""
     try:
-        return Source(schema.type, schema.text, imports_of(schema, resolve), mode)
+        imports = imports_of(schema, resolve)
     except ValueError as error:
         raise InvalidSchema(str(error)) from error
+    texts = [schema.text, *(text for _, text in imports)]
+    transforms = write_transforms(schema.rule_set, schema.metadata, texts)
+    return Source(schema.type, schema.text, imports, mode, transforms)
 
 
 def parse_source(source: Source) -> Parsed:
@@ -125,7 +130,7 @@ def _outcome(source: Source) -> tuple[tuple[Parsed | _Refusal, Budget], int]:
     cost = Budget(source.size)
     try:
         with within(cost):
-            parsed = _parse(*source)
+            parsed = _parse(source.type, source.text, source.imports, source.mode)
     except TooCostly as error:
         refusal = _Refusal(TooCostly, error.reason)
     except RecursionError:

@@ -8,7 +8,7 @@ exports.START_OPTIONS = {"nodes": "int64", "topics": "string[]", "settings": "st
 /** @type {Record<string, import("../codec.js").Struct>} */
 exports.STRUCTS = {
   "Header": {"isArray": true, "fields": {"name": "string", "value": "bytes"}},
-  "NewRecord": {"isArray": false, "fields": {"value": "bytes", "key": "bytes", "headers": "Header[]", "partition": "int32", "timestamp": "int64", "key_subject": "string", "key_version": "int32", "key_message": "string", "value_subject": "string", "value_version": "int32", "value_message": "string", "decimals": "string"}},
+  "NewRecord": {"isArray": false, "fields": {"value": "bytes", "key": "bytes", "headers": "Header[]", "partition": "int32", "timestamp": "int64", "key_subject": "string", "key_version": "int32", "key_message": "string", "value_subject": "string", "value_version": "int32", "value_message": "string", "decimals": "string", "skip_rules": "boolean"}},
   "NewGap": {"isArray": false, "fields": {"gap": "int32", "partition": "int32"}},
   "NewTransaction": {"isArray": false, "fields": {"transaction": "string", "records": "NewRecord[]", "partition": "int32", "id": "string"}},
   "NewBatch": {"isArray": false, "fields": {"batch": "NewRecord[]", "partition": "int32", "compression": "string", "skipped": "int64", "removed_first": "int32", "removed_between": "int32", "removed_last": "int32", "append_time": "int64", "delete_horizon": "int64", "timestamps": "boolean", "padded_bytes": "int32", "marker": "boolean", "format": "int32"}},

@@ -36,7 +36,7 @@ export interface NewHeader {
   value: Bytes | null;
 }
 
-/** A record to write. The timestamp is in milliseconds since the Unix epoch. With a subject, a version or a Protobuf message, the key or value is JSON text for that schema. If `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding. */
+/** A record to write. The timestamp is in milliseconds since the Unix epoch. With a subject, a version or a Protobuf message, the key or value is JSON text for that schema. If `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding. With `skip_rules`, it is written unchanged although a rule of its schema encrypts or changes it. */
 export interface NewRecord {
   value: Bytes | null;
   key?: Bytes | null | undefined;
@@ -50,6 +50,7 @@ export interface NewRecord {
   valueVersion?: number | null | undefined;
   valueMessage?: string | null | undefined;
   decimals?: string | null | undefined;
+  skipRules?: boolean | null | undefined;
 }
 
 /** Offsets to leave without records, as compaction does. */

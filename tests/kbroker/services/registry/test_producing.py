@@ -319,3 +319,54 @@ def test_a_full_disk_is_reported_and_nothing_is_sent(served, run, monkeypatch):
     status, _, error = run("produce", "full", "--value-subject=key", lines=["tea"])
     assert (status, served.records("full")) == (1, [])
     assert "temporary file: No space. Use --stream." in error
+
+
+def register_with_rule(served, topic, rule, tags=("PII",), phase="domainRules", **rule_set):
+    field = {"name": "ssn", "type": "string", "confluent:tags": tags}
+    schema = json.dumps({"type": "record", "name": "Person", "fields": [field]})
+    rules = {phase: [{"name": "hide", "type": "ENCRYPT", "tags": ["PII"]} | rule], **rule_set}
+    Http(served.registry_url).register(f"{topic}-value", schema, ruleSet=rules)
+    served.create_topics([topic])
+
+
+@pytest.mark.parametrize(
+    ("topic", "rule", "more", "is_refused"),
+    [
+        ("field", {}, {}, True),
+        ("payload", {"type": "ENCRYPT_PAYLOAD"}, {"phase": "encodingRules", "tags": []}, True),
+        ("all-fields", {"type": "CEL_FIELD", "mode": "WRITE", "tags": []}, {"tags": []}, True),
+        ("untagged", {}, {"tags": []}, False),
+        ("disabled", {"disabled": True}, {}, False),
+        ("reading", {"mode": "READ"}, {}, False),
+        ("condition", {"kind": "CONDITION", "type": "CEL"}, {}, False),
+        ("gateway", {}, {"enableAt": "GATEWAY"}, False),
+    ],
+)
+def test_json_is_refused_if_a_rule_would_change_it(served, run, topic, rule, more, is_refused):
+    register_with_rule(served, topic, rule, **more)
+    status, _, error = run("produce", topic, "--encode", lines=['{"ssn": "123"}'])
+    assert (status, len(served.records(topic))) == ((1, 0) if is_refused else (0, 1))
+    assert ("rule 'hide'" in error and "--skip-rules" in error) == is_refused
+
+
+def test_rules_are_skipped_on_request_and_for_a_copy_that_has_been_through_them(served, run):
+    register_with_rule(served, "people", {})
+    with pytest.raises(InvalidArgument, match="rule 'hide'"):
+        served.produce("people", [{"value": {"ssn": "1"}}])
+    served.produce("people", [{"value": {"ssn": "1"}, "skip_rules": True}])
+    assert run("produce", "people", "--skip-rules", lines=['{"ssn": "2"}']) == (0, "", "")
+    lines = run("consume", "people", "--until-end", "--decode", "--json")[1].splitlines()
+    assert run("produce", "people-copy", "--json", lines=lines)[0] == 0
+    assert contents(served, "people-copy") == contents(served, "people")
+    assert len(lines) == 2
+
+
+def test_a_copy_from_a_schema_without_rules_is_refused_by_the_same_one_with_rules(served, run):
+    register_with_rule(served, "clear", {"disabled": True})
+    register_with_rule(served, "hidden", {})
+    served.produce("clear", [{"value": {"ssn": "1"}}])
+    line = run("consume", "clear", "--until-end", "--decode", "--json")[1].strip()
+    hidden_id = Http(served.registry_url)("GET /subjects/hidden-value/versions/1")["id"]
+    line = json.dumps(json.loads(line) | {"value_schema_id": hidden_id})
+    status, _, error = run("produce", "hidden", "--json", "--keep-schema-ids", lines=[line])
+    assert (status, "rule 'hide'" in error) == (1, True)

@@ -63,5 +63,7 @@ public final class NewRecord extends Arguments<NewRecord> implements NewEntry {
     public NewRecord valueMessage(String valueMessage) { return set("value_message", valueMessage); }
 
     public NewRecord decimals(String decimals) { return set("decimals", decimals); }
+
+    public NewRecord skipRules(boolean skipRules) { return set("skip_rules", skipRules); }
     // Generated up to here.
 }
