@@ -385,7 +385,7 @@ def _digests(
     for _, _, name, fields in entry_lines:
         if name not in hashes:
             hashes[name] = hashlib.sha256(ascii(sorted(defaults.get(name, {}).items())).encode())
-        hashes[name].update(ascii(fields).encode())
+        hashes[name].update(ascii(sorted(fields.items())).encode())
     return {name: each.hexdigest() for name, each in hashes.items()}
 
 

@@ -105,6 +105,11 @@ def test_a_restart_with_edited_records_is_refused_and_writes_nothing(tmp_path, c
     assert not [each for each in caplog.records if each.name == "kbroker.seed"]
 
 
+def test_a_line_whose_fields_are_reordered_is_not_edited(tmp_path):
+    restart(tmp_path, {"topic": "t", "key": "k", "value": "a"})
+    assert restart(tmp_path, {"key": "k", "topic": "t", "value": "a"}) == b"a"
+
+
 def test_edited_records_are_written_once_their_topic_is_deleted(tmp_path):
     restart(tmp_path, *values("ab"))
     with broker(settings={"log.dirs": tmp_path / "data"}, in_process=True) as kafka:
