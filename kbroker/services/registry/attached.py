@@ -86,7 +86,9 @@ class AttachedRegistry:
         schema, variant = SchemaName(None, None, decoded.schema_id), decoded.variant
         for value in islice(_variations(json.loads(decoded.text)), KEYS_TRIED_MAX):
             text = json.dumps(value).encode()
-            part = JsonPart("key", text, schema, variant.message, variant.branches, "", 0)
+            part = JsonPart(
+                "key", text, schema, variant.message, variant.branches, "", 0, skips_rules=True
+            )
             with suppress(InvalidArgument):  # this variation does not fit
                 (record,) = await self.encode([GivenRecord(None, None, [], None, None, (part,))])
                 if record.key not in taken:

@@ -261,6 +261,7 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
         (console(sizeless({"id": ROUNDED}, "json")), "has probably rounded"),
         (console(wrapped({"id": str(ROUNDED)}, "json", 26)), "has probably put the number"),
         (KAF | {"payload": {"id": -ROUNDED}}, "has probably rounded"),
+        (KAF | {"payload": {"id": 2**53}}, "has probably rounded"),  # from 2**53 + 1
         (SPARK | {"value": "dg=="}, "'dg==' is probably base64"),
         (SPARK | {"value": "eyJpZCI6NzB9"}, "is probably base64"),
         (SPARK | {"value": {"type": "Buffer", "data": [1]}}, "a Buffer of Node.js"),

@@ -6,10 +6,15 @@ from contextlib import nullcontext
 import pytest
 import trio
 
+from kbroker.broker.node.settings import BrokerSettings
+from kbroker.client.admin.topics import delete_topic
 from kbroker.client.record_json.forms import SchemaContext, parse_record
 from kbroker.compat.kit.waiting import TIMEOUT_S
+from kbroker.config import BrokerConfig
 from kbroker.harness.control.errors import ControlError, InvalidArgument
+from kbroker.harness.control.hosting import open_hub, single_broker
 from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.seed import Seed
 from kbroker.services.registry import attached, decoding, store
 from kbroker.services.registry.attached import AttachedRegistry
 from kbroker.services.registry.state import State
@@ -124,6 +129,12 @@ async def test_another_key_is_not_one_that_is_taken(api, registry):
     assert (await registry.decode(await registry.other_key(first, {taken}))).text == f'"{UUID}0"'
 
 
+async def test_another_key_is_found_although_its_schema_has_rules(api, registry):
+    api.register("s", '"string"', ruleSet={"domainRules": [{"name": "r", "type": "CEL"}]})
+    (first,) = await registry.encode([given("k", skip_rules=True)])
+    assert await registry.other_key(first.key, {first.key}) is not None
+
+
 def test_a_subject_is_as_old_as_its_oldest_version_that_is_not_deleted():
     state = State()
     for number, is_deleted in ((1, True), (2, False), (3, False)):
@@ -147,3 +158,16 @@ async def test_a_peek_reads_the_topic_once_for_each_reset(monkeypatch):
     async with hub.lock:  # a reset may not have written its schemas yet
         during = await peek()
     assert len({first, during, await peek()}) == 3
+
+
+async def test_a_peek_has_no_subjects_of_a_topic_that_was_deleted(api):
+    api.register("s", '"int"')
+    settings = BrokerSettings(config=BrokerConfig({"listeners": "PLAINTEXT://127.0.0.1:0"}))
+    async with open_hub(None, has_tap=False) as hub, single_broker(hub, settings, Seed()):
+        await store.Store(hub).change(lambda _: (None, [api.state.version("s", 1).record()]))
+        peek = store.Store(hub).peek
+        assert list((await peek()).subjects) == ["s"]
+        async with hub.client() as cluster:
+            await delete_topic(cluster, "_schemas")
+        await hub.spread_metadata()
+        assert list((await peek()).subjects) == []
