@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.broker.coordinators.group.modern.sizes import check_subscription
 from kbroker.broker.coordinators.group.types import CONSUMER
 from kbroker.broker.handlers import consumer_group_heartbeat
 from kbroker.wire.errors import ErrorCode
@@ -29,6 +30,7 @@ def heartbeat(request: ConsumerGroupHeartbeatRequest, call: Call) -> Result:
     access = call.access
     if not access.allows(READ, GROUP, request.group_id):
         return call.refuse(request, GROUP)
+    check_subscription(request.subscribed_topic_names, call.ctx.services.configs)
     if not all(
         access.allows(DESCRIBE, TOPIC, name) for name in request.subscribed_topic_names or ()
     ):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from kbroker.broker.coordinators.group.modern.sizes import check_subscription
 from kbroker.broker.handlers.alter_share_group_offsets import topic_result
 from kbroker.broker.requests.results import completed
 from kbroker.broker.share_delivery.checks import check_enabled, is_member_id
@@ -38,6 +39,7 @@ def heartbeat(request: ShareGroupHeartbeatRequest, call: Call) -> Result:
     """Require Read on the group and Describe on each topic."""
     if not call.access.allows(READ, GROUP, request.group_id):
         return call.refuse(request, GROUP)
+    check_subscription(request.subscribed_topic_names, call.ctx.services.configs)
     names = request.subscribed_topic_names or ()
     if is_member_id(request.member_id) and not all(
         call.access.allows(DESCRIBE, TOPIC, name) for name in names

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from kbroker.broker.coordinators.group.modern.sizes import check_storable, text_sizes
+from kbroker.broker.coordinators.group.modern.sizes import check_subscription
 from kbroker.broker.coordinators.group.types import CONSUMER
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import (
@@ -34,8 +34,7 @@ def handle(
     services = ctx.services
     if not CONSUMER.is_enabled(services.config, services.image):
         return ConsumerGroupHeartbeatResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
-    if request.subscribed_topic_names:
-        check_storable("subscription", text_sizes(request.subscribed_topic_names), services.configs)
+    check_subscription(request.subscribed_topic_names, services.configs)
     CONSUMER.rules_class.check_heartbeat(request, ctx.api_version, services.config)
     if not request.member_id and request.member_epoch == 0:
         request.member_id = uuid_text(random_uuid(services.rng))

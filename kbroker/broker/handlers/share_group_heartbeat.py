@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from kbroker.broker.coordinators.group.modern.sizes import check_storable, text_sizes
+from kbroker.broker.coordinators.group.modern.sizes import check_subscription
 from kbroker.broker.coordinators.group.types import SHARE
 from kbroker.broker.requests.results import completed
 from kbroker.broker.share_delivery.checks import check_enabled, check_member_id
@@ -30,8 +30,7 @@ async def handle(
         check_member_id(request.member_id)
     except RequestError as error:
         return ShareGroupHeartbeatResponse(error_code=error.code)
-    if request.subscribed_topic_names:
-        check_storable("subscription", text_sizes(request.subscribed_topic_names), services.configs)
+    check_subscription(request.subscribed_topic_names, services.configs)
     SHARE.rules_class.check_heartbeat(request)
     initialize = partial(services.shares.service.group_state.initialize_soon, request.group_id)
     result = services.groups.decide_modern(

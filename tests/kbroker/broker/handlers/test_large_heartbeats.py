@@ -8,11 +8,13 @@ import trio
 from kbroker.broker.coordinators.group.streams.layout import TASKS_MAX
 from kbroker.broker.coordinators.group.streams.tasks import Tasks
 from kbroker.broker.coordinators.group.streams.validation import SUBTOPOLOGIES_MAX
+from kbroker.common.security.acl import AclOperation, AclResource, Permission
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import streams_group_heartbeat as streams
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from kbroker.wire.messages.create_acls import AclCreation, CreateAclsRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.kbroker.broker.coordinators.group.streams.streams_group import join_request, owning
@@ -69,6 +71,28 @@ async def test_a_heartbeat_that_cannot_be_stored_is_refused_with_the_limit(
         assert response.error_code == ErrorCode.INVALID_REQUEST
         assert "max.message.bytes of __consumer_offsets is 10000" in response.error_message
         assert not (await call(request_with(NAMES[:80]))).error_code
+
+
+@pytest.mark.parametrize("request_with", [consuming, sharing, streaming])
+async def test_the_size_is_checked_before_the_rights_on_each_topic(autojump_clock, request_with):
+    """Looking up the ACLs of megabytes of names would hold all clients."""
+    settings = {
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    denial = AclCreation(
+        resource_type=AclResource.TOPIC,
+        resource_name=NAMES[0],
+        principal="User:*",
+        host="*",
+        operation=AclOperation.ALL,
+        permission_type=Permission.DENY,
+    )
+    async with running(SMALL | settings) as call:
+        await call(CreateAclsRequest(creations=[denial]))
+        small, large = await call(request_with(NAMES[:80])), await call(request_with(NAMES))
+        assert small.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        assert large.error_code == ErrorCode.INVALID_REQUEST
 
 
 async def test_a_subscription_that_fits_once_it_is_compressed_is_stored(autojump_clock):

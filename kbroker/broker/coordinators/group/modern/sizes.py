@@ -16,6 +16,12 @@ if TYPE_CHECKING:
 COMPRESSION_RATIO_MAX: Final = 8  # what names are expected to reach
 
 
+def check_subscription(names: list[str] | None, configs: DynamicConfigs) -> None:
+    """Raise RequestError if the topic names of a consumer or share heartbeat cannot be stored."""
+    if names:
+        check_storable("subscription", text_sizes(names), configs)
+
+
 def text_sizes(texts: Iterable[str]) -> Iterable[int]:
     """Yield the least number of bytes that each text takes in a record."""
     return (len(text) + 1 for text in texts)
