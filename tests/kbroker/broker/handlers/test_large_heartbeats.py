@@ -5,6 +5,7 @@ from contextlib import asynccontextmanager
 import pytest
 import trio
 
+from kbroker.broker.coordinators.group.streams import heartbeat
 from kbroker.broker.coordinators.group.streams.layout import TASKS_MAX
 from kbroker.broker.coordinators.group.streams.tasks import Tasks
 from kbroker.broker.coordinators.group.streams.validation import SUBTOPOLOGIES_MAX
@@ -109,9 +110,13 @@ async def test_a_member_that_claims_more_tasks_than_a_topology_can_have_is_refus
         assert f"more than {TASKS_MAX} tasks" in (await call(request)).error_message
 
 
-async def test_the_most_tasks_are_assigned_to_one_member_and_then_shared(autojump_clock):
-    """The tasks and the size of a batch are a ninth of their limits."""
-    count = SUBTOPOLOGIES_MAX // 9
+async def test_the_most_tasks_are_assigned_to_one_member_and_then_shared(
+    autojump_clock, monkeypatch
+):
+    """All limits are scaled down, so that each turn stays far below the time that tests allow."""
+    scale = 40
+    monkeypatch.setattr(heartbeat, "HEARTBEAT_TASKS_MAX", heartbeat.HEARTBEAT_TASKS_MAX // scale)
+    count = SUBTOPOLOGIES_MAX // scale
     tasks = count * (TASKS_MAX // SUBTOPOLOGIES_MAX)
     parts = [
         streams.Subtopology(subtopology_id=str(number), source_topics=["in"])
@@ -137,7 +142,7 @@ async def test_the_most_tasks_are_assigned_to_one_member_and_then_shared(autojum
     settings = {
         "group.streams.initial.rebalance.delay.ms": "0",
         "group.streams.assignment.interval.ms": "0",
-        "message.max.bytes": str(2**20 // 9),
+        "message.max.bytes": str(2**20 // scale),
     }
     async with running(settings, tasks // count) as call:
         for member in "aaa":

@@ -3,6 +3,7 @@
 import pytest
 import trio
 
+from kbroker.broker.log_dirs import assignments
 from kbroker.broker.log_dirs.store import LogStore
 from kbroker.client.admin import topics
 from kbroker.compat.kit.waiting import until_async
@@ -143,3 +144,38 @@ def test_an_only_replica_that_was_copied_to_a_new_disk_leads_after_the_start(is_
         assert records_in((await fetch(cluster, 1)).records) == {0: b"kept"}
 
     simulate(story, nodes=2, settings=settings)
+
+
+def test_an_empty_log_on_a_replaced_disk_is_reported_only_after_the_unfencing(monkeypatch):
+    """Apache Kafka's controller would elect it when it unfences the broker."""
+    send_assignments = assignments.send_assignments
+
+    def settings(node_id):
+        return brokers_of(3)(node_id) | ({"log.dirs": f"{DATA},/second"} if node_id == 1 else {})
+
+    async def story(cluster):
+        node = cluster.node(1)
+        await cluster.ready()
+        await create_on(cluster, [1, 2], name="first")
+        await create_on(cluster, [1, 2])
+        assert not (await produce(cluster, 1, b"kept")).error_code
+        await trio.sleep(1)
+        await stop(cluster.node(2))
+        await stop(node)
+        assert node.disk.files(f"/second/{TOPIC}-0")
+        node.disk.rename("/second", "/old")
+        node.disk.make_dir("/second")
+        node.format_further("/second")
+        was_fenced = []
+
+        async def send(controller, node_id, epoch, replicas):
+            was_fenced.extend(not cluster.node(3).image.brokers[1].is_active for _ in replicas)
+            return await send_assignments(controller, node_id, epoch, replicas)
+
+        monkeypatch.setattr(assignments, "send_assignments", send)
+        await start(cluster, 1)
+        await trio.sleep(1)
+        assert was_fenced == [False]
+        assert node.image.topics[TOPIC].partitions[0].leader != 1
+
+    simulate(story, nodes=3, settings=settings)

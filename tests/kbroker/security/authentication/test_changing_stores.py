@@ -9,6 +9,7 @@ import trio
 from cryptography import x509
 
 from kbroker.broker.node.errors import StartupError
+from kbroker.broker.node.registration import Registration
 from kbroker.broker.node.security.authentication import NodeAuthentication
 from kbroker.client.connection import Connection
 from kbroker.client.errors import ClientError
@@ -16,6 +17,11 @@ from kbroker.client.security import secured
 from kbroker.compat.kit import request_for
 from kbroker.security.authentication.sides import client_security
 from kbroker.security.authentication.tls.authority import Authority
+from kbroker.wire.messages.alter_configs import (
+    AlterConfigsRequest,
+    AlterConfigsResource,
+    AlterConfigsResponse,
+)
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from tests.sim.simulator.cluster import simulate
 
@@ -130,6 +136,19 @@ async def test_the_subject_of_a_new_certificate_may_differ_in_case(autojump_cloc
         assert await alter(await rig.open(ALICE), {KEY_STORE: path}) is None
 
 
+async def test_a_store_that_alter_configs_removes_by_omission_is_checked(
+    autojump_clock, stores, write
+):
+    async with running("SSL", stores) as rig:
+        connection = await rig.open(ALICE)
+        path = write("new", CA.issue("CN=broker", ["broker", "alias"]))
+        assert await alter(connection, {KEY_STORE: path}) is None
+        resource = AlterConfigsResource(resource_type=4, resource_name="1", configs=[])
+        request = AlterConfigsRequest(resources=[resource])
+        (result,) = (await connection.ask(request, AlterConfigsResponse)).responses
+        assert "lacks a subject alternative name" in result.error_message
+
+
 async def test_another_key_can_be_set_while_a_store_is_half_written(autojump_clock, stores, write):
     async with running("SSL", stores) as rig:
         connection = await rig.open(ALICE)
@@ -213,6 +232,48 @@ def test_a_new_ca_between_brokers_is_refused_at_once_and_accepted_in_steps():
         cluster.node(2).start()
         await cluster.ready()
         await open_to(cluster, "node2", authority=OTHER_CA)
+
+    simulate(story, nodes=2, settings=node_settings)
+
+
+def test_without_client_certificates_no_step_of_a_change_of_ca_can_be_skipped():
+    async def story(cluster):
+        await cluster.ready()
+        connection = await open_to(cluster, "node2")
+        key, trust = identity("CN=node2", ["node2"], OTHER_CA), {CAS: OTHER_CA.certificate}
+        both = {CAS: CA.certificate + OTHER_CA.certificate}
+        assert "previous stores" in await alter(connection, both | key, node_id=2)
+        assert await alter(connection, both, node_id=2) is None
+        await trio.sleep(1)
+        assert "previous stores" in await alter(connection, key | trust, node_id=2)
+
+    simulate(story, nodes=2, settings=lambda i: node_settings(i) | {"ssl.client.auth": "none"})
+
+
+def test_a_missing_store_that_is_unset_before_the_broker_registers_does_not_end_its_start(
+    monkeypatch, write
+):
+    register = Registration.register
+
+    async def register_late(*args, **keywords):
+        await trio.sleep(4)
+        await register(*args, **keywords)
+
+    async def story(cluster):
+        await cluster.ready()
+        node, path = cluster.node(2), write("trust", CA.certificate)
+        values = {TRUST_STORE: path, CAS: ""}
+        assert await alter(await open_to(cluster, "node2"), values, node_id=2) is None
+        await trio.sleep(1)
+        node.kill()
+        path.unlink()
+        monkeypatch.setattr(Registration, "register", register_late)
+        node.start()
+        await trio.sleep(2)  # it reads the metadata meanwhile
+        controller = await open_to(cluster, "node1", 9093)
+        assert await alter(controller, dict.fromkeys(values), node_id=2) is None
+        await cluster.ready()
+        await open_to(cluster, "node2")
 
     simulate(story, nodes=2, settings=node_settings)
 
