@@ -85,6 +85,7 @@ MUTANTS = [
         "if partition.log_start_offset != before[0]:",
         "if False:",
         nodes=4,
+        scenario="test_deleted_records_stay_deleted_after_a_power_loss",
         storm="long",
     ),
     Mutant(
@@ -119,7 +120,8 @@ MUTANTS = [
         "kbroker/broker/handlers/offset_fetch.py",
         "if not ctx.services.groups.has_session():",
         "if False:",
-        nodes=3,
+        nodes=4,
+        storm="consumers",
     ),
     Mutant(
         "a broker that gets a metadata snapshot ignores dynamic configs",
@@ -178,14 +180,6 @@ MUTANTS = [
         "kbroker/broker/partitions/partition.py",
         "needs_flush = flushing is not None and",
         "needs_flush = False and",
-    ),
-    Mutant(
-        "recovery rebuilds the leader epochs from the surviving batches",
-        "storage/log/epoch_rebuild.py",
-        "if each[1] >= from_offset)",
-        "if False)",
-        nodes=4,
-        storm="long",
     ),
     Mutant(
         "recovery does not index the aborted transactions of a compacted log",
@@ -572,6 +566,14 @@ MUTANTS = [
 
 # These are left to a quick deterministic test, whose path is the `scenario`.
 OF_DIRECTED_TESTS = [
+    Mutant(
+        # Only Apache Kafka and earlier releases compact the first batch of an epoch away.
+        "recovery rebuilds the leader epochs from the surviving batches",
+        "storage/log/epoch_rebuild.py",
+        "if each[1] >= from_offset)",
+        "if False)",
+        scenario="tests/storage/loader/test_recovery.py",
+    ),
     Mutant(
         "a broker follows a controller that has lost committed metadata",
         "controller/raft/leader_check.py",

@@ -157,10 +157,10 @@ KEPT = {
         34, features=(FULL_DISK,)
     ),
     "a start on a disk that was nearly full ended with a traceback": RecordStorm.of(80730),
-    "a replica was away for longer than the storm kept tombstones": without_overload(1201, nodes=3),
+    "a replica was away for longer than tombstones were kept": without_overload(1201, nodes=3),
     "the same after a power loss": RecordStorm.of(1216, nodes=3),
     "replicas were compared while records were still on a slow link": RecordStorm.of(1409, nodes=3),
-    "a deposed coordinator told old offsets, as it may": without_overload(1867, nodes=3),
+    "a deposed coordinator told old offsets": without_overload(1867, nodes=3),
     "a deposed leader was judged as the latest, whose node was dead": without_overload(
         2076, nodes=3
     ),
@@ -225,7 +225,7 @@ KEPT = {
         release="3.9",
         clients=("transactions", "lone commits"),
     ),
-    "a leader that had copied a compacted log let a follower stay diverged, as it may": RecordStorm(
+    "a leader that had copied a compacted log let a follower stay diverged": RecordStorm(
         2542125712,
         (
             Fault(4.286, "slow", 9.784, 3),

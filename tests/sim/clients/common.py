@@ -51,7 +51,7 @@ if TYPE_CHECKING:
 ANSWER_S = 10.0  # the request timeout
 AGAIN_S = 0.1
 WHOLE_S = 60.0  # in which every replica is in sync after the last fault
-ASKING_S = 0.5  # for which `ask_for_offset` waits for a response, and then pauses
+ASKING_S = 1.0  # between two requests of `ask_for_offset`
 FETCH = 12
 GROUP_KEY, TRANSACTION_KEY = 0, 1
 
@@ -401,15 +401,16 @@ async def commit_alone(context: Context, group: str, where: Where) -> None:
             await context.pause(AGAIN_S)
 
 
-async def ask_for_offset(context: Context, group: str, where: Where, host: str) -> None:
-    """Keep asking one node for a group's offset, as a consumer does that has missed a move.
+async def ask_for_offset(context: Context, group: str, host: str) -> None:
+    """Keep asking one node for a group's offsets, as a consumer does that has missed a move.
 
-    The node may refuse, but must not return less than was committed before the request.
+    The node may refuse. Otherwise its highest offset must reach any that was committed before.
     """
     request = request_for.committed_offsets(group)
     while not context.finish.is_set():
-        least = context.model.commits_of(group).get(where, -1)
-        with suppress(*MAY_PASS), trio.move_on_after(ASKING_S):
+        least = max(context.model.commits_of(group).values(), default=-1)
+        next_s = trio.current_time() + ASKING_S
+        with suppress(*MAY_PASS), trio.move_on_at(next_s):
             async with context.caller(host, PORT) as node:
                 (result,) = (await call(node, request, 8)).groups
             if not result.error_code:
@@ -417,4 +418,4 @@ async def ask_for_offset(context: Context, group: str, where: Where, host: str) 
                 context.model.count("no node returns a stale offset", times=least > 0)
                 if (found := max(offsets, default=-1)) < least:
                     raise Violation(f"{group}: {host} returns {found}, and {least} was committed")
-        await trio.sleep(ASKING_S)
+        await trio.sleep_until(next_s)

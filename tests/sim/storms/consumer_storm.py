@@ -29,7 +29,7 @@ from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 from tests.sim.checks.model import Violation
-from tests.sim.clients.common import AGAIN_S, MAY_PASS, Context, TryAgain, call
+from tests.sim.clients.common import AGAIN_S, MAY_PASS, Context, TryAgain, ask_for_offset, call
 from tests.sim.clients.producer import Producer
 from tests.sim.faults.features import AGE
 
@@ -55,6 +55,7 @@ class ConsumerStorm(GroupStorm):
         "a member has its partitions alone",
         "a member's commit is stored",
         "the final assignment is even",
+        "no node returns a stale offset",
     )
 
     def settings_of(self, node_id: int) -> dict[str, str]:
@@ -75,6 +76,8 @@ class ConsumerStorm(GroupStorm):
         await self.create(context, TOPIC, PARTITIONS, RETENTION)
         own, where = GroupContext(context), (TOPIC, 0)
         clients.start_soon(Producer(own, where, TOPIC, context.cluster.world.rng(TOPIC), 1.0).run)
+        for node in context.cluster.nodes:
+            clients.start_soon(ask_for_offset, context, GROUP, node.name)
         work = [self.new_group(own)]
         await self.disturb_groups(context, clients, own=own, work=work, read=[where])
 

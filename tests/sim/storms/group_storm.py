@@ -20,7 +20,7 @@ from kbroker.wire.messages import elect_leaders
 from tests.sim.checks import audit
 from tests.sim.checks.model import Violation
 from tests.sim.checks.replicas import Replicas
-from tests.sim.clients.common import AGAIN_S, MAY_PASS, WHOLE_S, Context, call
+from tests.sim.clients.common import AGAIN_S, ASKING_S, MAY_PASS, WHOLE_S, Context, call
 from tests.sim.faults.drawn import heal
 from tests.sim.simulator.broker import ConnectionEnded
 
@@ -167,6 +167,7 @@ class GroupStorm(RecordStorm):
                 f"{node.name} was replaced",
             )
         context.model.count("groups go on without a silent node")
+        await trio.sleep(ASKING_S)  # a request that follows the new commits then waits at the node
         own.shun(None)
         node.resume()
 

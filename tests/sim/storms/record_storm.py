@@ -408,7 +408,7 @@ def _start_clients(
     if storm.has("lone commits"):
         clients.start_soon(commit_alone, context, "alone", wheres[0])
         for node in context.cluster.nodes if context.has_others else ():
-            clients.start_soon(ask_for_offset, context, "alone", wheres[0], node.name)
+            clients.start_soon(ask_for_offset, context, "alone", node.name)
     if storm.has("topic changes"):
         change = renew_topics if context.has_others else change_topics
         clients.start_soon(change, context, "passing", rng("topics"))
