@@ -319,7 +319,9 @@ class Driver:
 
     def _commit(self, end_offset: int) -> None:
         node = self.node
-        if not node.is_leader and end_offset >= node.committed_end:
+        # A leader too: the other voters can elect one without these records after a lost disk.
+        is_alone = node.is_leader and not node.voter_view.has_others
+        if not is_alone and end_offset >= node.committed_end:
             self._log.note_committed(LogPosition(node.log.epoch_at(end_offset), end_offset))
             if not node.is_voter:  # every commit would wait for a voter's second sync
                 self._log.include_committed_in_flush()

@@ -1,4 +1,4 @@
-"""The file `kbroker.committed`: up to where a follower knows its metadata log to be committed.
+"""The file `kbroker.committed`: up to where a node knows its metadata log to be committed.
 
 Apache Kafka forgets that at a restart, and ignores the file. Without it, a leader that has lost
 committed records could not be told from one that never committed them. The file is overwritten in

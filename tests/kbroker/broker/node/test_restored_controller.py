@@ -8,8 +8,19 @@ import trio
 from kbroker.broker.node.errors import BrokerStopped
 from tests.sim.simulator.cluster import DATA, simulate
 
-from .replicated import TOPIC, create_on, fetch, in_sync, led, produce, records_in, values_of
-from .several import brokers_of, start
+from .replicated import (
+    TOPIC,
+    create,
+    create_on,
+    fetch,
+    in_sync,
+    led,
+    produce,
+    produce_in_the_end,
+    records_in,
+    values_of,
+)
+from .several import brokers_of, settings, start
 from .test_operator_mistakes import dynamic, format_dynamic
 
 BROKER, CONTROLLER = 1, 2
@@ -238,3 +249,37 @@ def test_a_broker_drops_metadata_that_the_controller_lost_before_committing_them
         assert "later" in broker.image.topics
 
     run(story)
+
+
+@pytest.mark.parametrize("leads", ["away", "survivor"])
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_a_voter_refuses_a_quorum_of_one_that_was_away_and_one_with_a_new_disk(leads, is_killed):
+    async def story(cluster):
+        await cluster.ready()
+        nodes = sorted(cluster.nodes, key=lambda each: each.raft.is_leader)
+        nodes.insert(["away", "survivor"].index(leads), nodes.pop())
+        away, survivor, emptied = nodes
+        if is_killed:
+            away.kill()
+        else:
+            await stop(away)
+        await trio.sleep(15)
+        await create(cluster, through=survivor.id, replicas=2)
+        await produce_in_the_end(cluster, survivor.id, b"kept")
+        await stop(survivor)
+        emptied.kill()
+        emptied.replace_disk()
+        await start(cluster, away.id, emptied.id)
+        await trio.sleep(30)  # until their log is the longer one
+
+        survivor.start()
+        await assert_refused(survivor)
+
+        for each in (away, emptied):
+            each.kill()
+            replace(each, METADATA, survivor.disk.files(METADATA))
+        await start(cluster, 1, 2, 3)
+        await in_sync(cluster, survivor.id, 2)
+        assert values_of(survivor) == [b"kept"]
+
+    simulate(story, nodes=3, settings=settings, limit_s=200)
