@@ -20,7 +20,7 @@ from kbroker.storage.checkpoint.checkpoint_files import (
 from kbroker.storage.disk.interface import TEMPORARY_SUFFIX
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import DiskError
-from kbroker.storage.log.flush import flush
+from kbroker.storage.log.flush import begin_flush, finish_flush, flush
 from kbroker.storage.log.retention import delete_old_segments
 from kbroker.storage.log.truncation import increment_log_start_offset, truncate_to
 from kbroker.storage.log_dir.startup import open_log_dir
@@ -217,3 +217,20 @@ def test_a_recreated_log_does_not_inherit_the_old_high_watermark() -> None:
     log_dir.delete_log("t", 0, NOW_MS)
     log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS)
     assert log_dir.checkpoints.high_watermark("t", 0) == 0
+
+
+def test_a_log_start_offset_is_checkpointed_until_a_flush_has_synced_the_deletions() -> None:
+    disk = new_disk()
+    log_dir = start(disk)
+    log = log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS)
+    fill(log, 4)
+    increment_log_start_offset(log, 2)
+    delete_old_segments(log, NOW_MS, high_watermark=4)
+    assert log.segments.first.base_offset == 2
+    plan = begin_flush(log)
+    log_dir.checkpoints.write_offsets()
+    assert read_offsets(disk, f"/data/{LOG_START_OFFSET_CHECKPOINT}") == {("t", 0): 2}
+    plan.run()
+    finish_flush(log, plan)
+    log_dir.checkpoints.write_offsets()
+    assert read_offsets(disk, f"/data/{LOG_START_OFFSET_CHECKPOINT}") == {}

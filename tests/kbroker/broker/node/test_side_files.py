@@ -42,7 +42,7 @@ CASES = [
     for key in kinds
     # The release decides only whether there is a bootstrap.checkpoint.
     if (role == "alone as 3.9") == (key == "bootstrap.checkpoint")
-    if NODES[role] > 1 or key != "kbroker.committed"  # only the quorum's followers write it
+    if NODES[role] > 1 or key != "kbroker.committed"  # a node that is alone does not write it
     for case in [(role, ending, place, key)]
     for is_singly in ((False, True) if role == "alone" and place != "top" else (False,))
 ]
