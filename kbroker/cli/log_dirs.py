@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.remote import add_bootstrap, partitions_of, with_cluster
@@ -37,7 +36,7 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster, TopicPartition
 
 _EPILOG = """\
-Fenced brokers are left out, and named on standard error. The state of a directory is `online`,
+If a broker is fenced, the command shows the others and fails. The state of a directory is `online`,
 `cordoned`, `offline`, or the name of an error. In the JSON, a size is null if the broker does not
 report it.
 
@@ -123,11 +122,11 @@ async def _look(
     """Return the chosen brokers' log directories, and an error for each broker that failed."""
     for broker in arguments.broker or ():
         await check_serves(cluster, broker)
-    if not arguments.broker:
-        for broker in await fenced_brokers(cluster):
-            print(f"Broker {broker} is left out: it is fenced.", file=sys.stderr)
+    failures = [
+        f"Broker {broker} is left out: it is fenced. --broker asks only others."
+        for broker in (() if arguments.broker else await fenced_brokers(cluster))
+    ]
     found: list[LogDir] = []
-    failures: list[str] = []
     for broker in sorted(set(arguments.broker or cluster.node_ids)):
         try:
             found += await describe_log_dirs(cluster, [broker], partitions)

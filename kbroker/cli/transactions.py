@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.remote import (
     add_bootstrap,
+    check_complete,
     existing_topics,
     partitions_of,
-    say_what_is_missing,
     with_cluster,
 )
 from kbroker.cli.shared.streams.output import (
@@ -162,7 +162,6 @@ async def _list(cluster: Cluster, arguments: argparse.Namespace, open_for_ms: in
     found = await list_transactions(
         cluster, states=arguments.state, open_for_ms=open_for_ms, pattern=arguments.pattern
     )
-    await say_what_is_missing(cluster, TRANSACTION_STATE, "Transactional ids")
     rows: list[dict[str, Json]] = [
         {
             "transactional_id": each.transactional_id,
@@ -174,14 +173,15 @@ async def _list(cluster: Cluster, arguments: argparse.Namespace, open_for_ms: in
     ]
     if arguments.json:
         print_json(rows)
-        return
-    columns = [
-        Column("TRANSACTIONAL ID", "transactional_id"),
-        Column("COORDINATOR", "coordinator"),
-        Column("PRODUCER ID", "producer_id"),
-        Column("STATE", "state", _style),
-    ]
-    print_table(columns, rows)
+    else:
+        columns = [
+            Column("TRANSACTIONAL ID", "transactional_id"),
+            Column("COORDINATOR", "coordinator"),
+            Column("PRODUCER ID", "producer_id"),
+            Column("STATE", "state", _style),
+        ]
+        print_table(columns, rows)
+    await check_complete(cluster, TRANSACTION_STATE, "Transactional ids")
 
 
 async def _describe(cluster: Cluster, arguments: argparse.Namespace) -> None:

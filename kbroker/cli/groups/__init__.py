@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.options.arguments import add_action, add_actions, parse_partitions
-from kbroker.cli.shared.remote import add_bootstrap, say_what_is_missing, with_cluster
+from kbroker.cli.shared.remote import add_bootstrap, check_complete, with_cluster
 from kbroker.cli.shared.streams.output import Column, add_json, print_json, print_table
 from kbroker.client.admin.group_offsets import delete_group, delete_offsets
 from kbroker.client.admin.groups import SHARE_TYPE, committed_offsets, find_group, list_groups
@@ -181,7 +181,6 @@ async def _list(
         if (not states or group.state.lower() in states)
         and (not types or group.type.lower() in types)
     ]
-    await say_what_is_missing(cluster, CONSUMER_OFFSETS, "Groups")
     rows: list[dict[str, Json]] = [
         {
             "group": group.group_id,
@@ -203,6 +202,7 @@ async def _list(
             Column("PROTOCOL", "protocol"),
         ]
         print_table(columns, rows)
+    await check_complete(cluster, CONSUMER_OFFSETS, "Groups")
 
 
 async def _delete(cluster: Cluster, names: list[str]) -> None:

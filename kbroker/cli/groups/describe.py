@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.cli.shared.remote import chosen_groups, say_what_is_missing, with_cluster
+from kbroker.cli.shared.remote import check_complete, chosen_groups, with_cluster
 from kbroker.cli.shared.streams.output import FAINT, GOOD, WARNING, Column, count_text, print_json
 from kbroker.cli.shared.watching import (
     Report,
@@ -66,8 +67,9 @@ def state_style(state: Json) -> str:
 async def _describe(cluster: Cluster, arguments: argparse.Namespace) -> None:
     rates = _Rates() if arguments.watch is not None else None
 
-    if arguments.all_groups:
-        await say_what_is_missing(cluster, CONSUMER_OFFSETS, "Groups")
+    async def check_all() -> None:
+        if arguments.all_groups:
+            await check_complete(cluster, CONSUMER_OFFSETS, "Groups")
 
     async def look() -> Report:
         listings = await chosen_groups(cluster, arguments)
@@ -90,6 +92,10 @@ async def _describe(cluster: Cluster, arguments: argparse.Namespace) -> None:
         )
 
     if arguments.watch is not None:
+        try:
+            await check_all()
+        except UserError as error:  # an outage is what one wants to watch
+            print(error, file=sys.stderr)
         await watch(look, arguments.watch, as_json=arguments.json)
         return
     report = await look()
@@ -99,6 +105,7 @@ async def _describe(cluster: Cluster, arguments: argparse.Namespace) -> None:
         print("There are no groups.")
     else:
         print_sections(report.sections)
+    await check_all()
 
 
 class _Rates:

@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.options.arguments import PartitionsArgument, at_least, parse_partitions
-from kbroker.cli.shared.remote import partitions_of, say_what_is_missing, with_cluster
+from kbroker.cli.shared.remote import check_complete, partitions_of, with_cluster
 from kbroker.cli.shared.streams.output import GOOD, WARNING, Column, print_json, print_table
 from kbroker.cli.shared.times import TIME_FORMS, now_ms, parse_duration_ms, parse_time_ms
 from kbroker.client.admin.group_offsets import commit_offsets
@@ -146,7 +146,7 @@ async def _reset(
     names: list[str] = []
     failures: list[str] = []
     if arguments.all_groups:
-        await say_what_is_missing(cluster, CONSUMER_OFFSETS, "Groups")
+        await check_complete(cluster, CONSUMER_OFFSETS, "Groups")
         existing = {each.group_id: each for each in await list_groups(cluster)}
         names = [n for n, listing in existing.items() if listing.type in DESCRIBED_TYPES]
         # --all-groups skips share groups, because a reset erases their acknowledgements.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 from typing import TYPE_CHECKING, TypeVar
 
 import trio
@@ -168,11 +167,11 @@ async def partitions_of(
     return list(found)
 
 
-async def say_what_is_missing(cluster: Cluster, topic: str, what: str) -> None:
-    """Warn that a listing may be incomplete if a partition of `topic` has no leader."""
+async def check_complete(cluster: Cluster, topic: str, what: str) -> None:
+    """Raise UserError if a listing may be incomplete, as a partition of `topic` has no leader."""
     lost = await lost_partition(cluster, topic)
     if lost is not None:
-        print(f"{what} may be missing: partition {lost} has no leader.", file=sys.stderr)
+        raise UserError(f"{what} may be missing: partition {lost} has no leader.")
 
 
 async def chosen_groups(cluster: Cluster, arguments: argparse.Namespace) -> list[GroupListing]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.options.arguments import add_action, parse_partitions
@@ -17,6 +16,7 @@ from kbroker.client.records.reading import (
     MAX_TIMESTAMP,
     leaders_offsets,
 )
+from kbroker.common.inputs import UserError
 
 if TYPE_CHECKING:
     import argparse
@@ -34,7 +34,7 @@ SPECIAL_TIMES = {
 }
 
 _EPILOG = """\
-Partitions without a leader are left out, and named on standard error. In the JSON, the offset and
+If a partition has no leader, the command shows the others and fails. In the JSON, the offset and
 the timestamp are null if no record is at or after the time. The timestamp is also null if the
 broker reports none.
 
@@ -93,12 +93,20 @@ async def _show_offsets(
         }
         for (topic, index), answer in sorted(found.items())
     ]
-    for topic, index in partitions:
-        if (topic, index) not in found:
-            print(f"Partition {topic}-{index} is left out: no leader answers.", file=sys.stderr)
     if arguments.json:
         print_json(rows)
-        return
+    else:
+        _print_table(rows)
+    if missing := [each for each in partitions if each not in found]:
+        topic, index = missing[0]
+        more = f", with {len(missing) - 1} more" if len(missing) > 1 else ""
+        raise UserError(
+            f"Partition {topic}-{index} is left out{more}: no leader responds. TOPIC:PARTITIONS "
+            "asks only for others."
+        )
+
+
+def _print_table(rows: list[dict[str, Json]]) -> None:
     columns = [
         Column("TOPIC", "topic"),
         Column("PARTITION", "partition"),

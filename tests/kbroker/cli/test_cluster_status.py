@@ -166,15 +166,14 @@ def test_log_dirs_shows_the_other_brokers_when_one_does_not_respond(
         await trio.sleep(1)
         async with cluster.client(1) as client:
             for task in tasks:
-                await task(client)
-                out, err = capsys.readouterr()
-                assert [each["broker"] for each in json.loads(out)] == [1, 2]
-                assert err == "Broker 3 is left out: it is fenced.\n"
+                with pytest.raises(UserError, match=r"^Broker 3 is left out.*--broker"):
+                    await task(client)
+                assert [each["broker"] for each in json.loads(capsys.readouterr().out)] == [1, 2]
 
     simulate(story, nodes=NODES, settings=settings, limit_s=300)
 
 
-def test_group_and_transaction_lists_warn_if_a_coordinator_partition_has_no_leader(
+def test_group_and_transaction_lists_fail_if_a_coordinator_partition_has_no_leader(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     tasks: list[Any] = []
@@ -197,14 +196,12 @@ def test_group_and_transaction_lists_warn_if_a_coordinator_partition_has_no_lead
             cluster.node(gone).kill()
         await trio.sleep(1)
         async with cluster.client(*others(gone)) as client:
-            group = "Groups may be missing: partition __consumer_offsets-0 has no leader.\n"
-            id_ = (
-                "Transactional ids may be missing: partition __transaction_state-0 has no leader.\n"
-            )
+            group = "Groups may be missing: partition __consumer_offsets-0 has no leader."
+            id_ = "Transactional ids may be missing: partition __transaction_state-0 has no leader."
             for task, said in zip(tasks, (group, group, id_), strict=True):
-                await task(client)
-                out, err = capsys.readouterr()
-                assert (json.loads(out), err) == ([], said)
+                with pytest.raises(UserError, match=said):
+                    await task(client)
+                assert json.loads(capsys.readouterr().out) == []
 
     simulate(story, nodes=NODES, settings=few_logs, limit_s=LIMIT_S)
 
@@ -286,14 +283,18 @@ def test_a_partition_without_a_leader_is_under_min_isr_as_apache_kafka_counts(
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_offsets_are_shown_though_another_partition_has_no_leader(command: TopicsCommand) -> None:
+def test_offsets_shows_the_other_partitions_and_fails_if_one_has_no_leader(
+    command: TopicsCommand, capsys: pytest.CaptureFixture[str]
+) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         async with cluster.client(1, 2) as client:
             await topics.create_topic(client, "t", 3, 1, {})
             cluster.node(3).kill()
             await trio.sleep(1)
-            assert len(await command.ask(client, "offsets", "t")) == 2
+            with pytest.raises(UserError, match=r"^Partition t-\d is left out.*TOPIC:PARTITIONS"):
+                await command.ask(client, "offsets", "t")
+            assert len(json.loads(capsys.readouterr().out)) == 2
 
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
