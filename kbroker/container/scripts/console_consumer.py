@@ -1,6 +1,7 @@
 """`kafka-console-consumer`: prints records, by running `kbroker consume` for each topic.
 
-Like Kafka's tool, it exits with 0 after a timeout or after an error from the broker.
+Like Kafka's tool, it exits with 0 when --timeout-ms passes without a record. Unlike that tool, it
+exits with 1 after an error, or if no broker has responded by then.
 """
 
 from __future__ import annotations
@@ -39,6 +40,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from kbroker.client.cluster import Cluster
+    from kbroker.wire.messages.metadata import MetadataResponse
 
     from .options import Options
 
@@ -64,6 +66,7 @@ USED_KEYS = (
 TOPICS_MAX = 200  # of --include, because each has connections of its own
 TOPICS_EVERY_S = 1.0
 WATCH_EVERY_S = 0.05
+FIRST_RESPONSE_S = 5.0  # how much longer than --timeout-ms the first request may take
 
 
 def run(words: Sequence[str]) -> int:
@@ -77,6 +80,7 @@ def run(words: Sequence[str]) -> int:
             f"ERROR Error processing message, terminating consumer process: {error}",
             file=sys.stderr,
         )
+        return 1
     finally:
         print(f"Processed a total of {consumer.output.count} messages", file=sys.stderr)
     return consumer.status
@@ -87,6 +91,7 @@ class _Consumer:
 
     def __init__(self, options: Options) -> None:
         self.status = 0
+        self._has_tried, self._has_response = trio.Event(), False
         self.output = _formatter(options)
         from_file, given = client_properties(options), options.pairs("command-property")
         properties = from_file | given
@@ -130,19 +135,36 @@ class _Consumer:
             await trio.sleep(WATCH_EVERY_S)
             if self.output.count != count:
                 count, deadline = self.output.count, trio.current_time() + self._timeout_s
+        with trio.move_on_after(FIRST_RESPONSE_S):
+            await self._has_tried.wait()
         print("No record arrived within --timeout-ms (TimeoutException).", file=sys.stderr)
+        if not self._has_response:
+            print("No broker has responded.", file=sys.stderr)
+            self.status = 1
         scope.cancel()
+
+    async def _refresh(self, cluster: Cluster, topic: str | None) -> MetadataResponse:
+        """Fetch the metadata of a topic, or of all, as soon as a broker responds."""
+        while True:
+            try:
+                response = await cluster.refresh(
+                    None if topic is None else [topic],
+                    allow_auto_creation=self._creates and topic is not None,
+                )
+                self._has_response = True
+                return response
+            except Disconnected:
+                pass
+            finally:
+                self._has_tried.set()
+            await wait_for_brokers(cluster, 1, inf)
 
     async def _read_matching(self) -> None:
         assert self._pattern is not None
         started: set[str] = set()
         async with cluster_of(self._target) as cluster, trio.open_nursery() as readers:
             while not self.output.is_done:
-                try:
-                    await cluster.refresh(None)
-                except Disconnected:
-                    await wait_for_brokers(cluster, 1, inf)
-                    continue
+                await self._refresh(cluster, None)
                 for name, topic in sorted(cluster.topics.items()):
                     if name in started or topic.is_internal or not self._pattern.fullmatch(name):
                         continue
@@ -173,11 +195,7 @@ class _Consumer:
     async def _wait_for(self, cluster: Cluster, topic: str) -> None:
         """Wait until the topic exists. Like Java's consumer, let the broker create it."""
         while topic not in cluster.topics:
-            try:
-                response = await cluster.refresh([topic], allow_auto_creation=self._creates)
-            except Disconnected:
-                await wait_for_brokers(cluster, 1, inf)
-                continue
+            response = await self._refresh(cluster, topic)
             for each in response.topics:
                 if not error_code(each.error_code).retriable:
                     check(each.error_code, f"Topic {topic!r}")

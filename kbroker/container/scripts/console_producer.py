@@ -1,6 +1,7 @@
 """`kafka-console-producer`: sends each line of standard input as a record.
 
 Like Kafka's tool, it reports records that cannot be sent and goes on, unless --sync is given.
+Unlike that tool, it then exits with 1.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from kbroker.cli.shared.streams.line_input import LineSplitter, Source
 from kbroker.cli.shared.times import now_ms
 from kbroker.client.errors import ClientError
 from kbroker.client.records.producer import Producer
+from kbroker.common.text import count_text
 from kbroker.storage.record.compression import Codec
 
 from .line_reader import LineReader
@@ -104,12 +106,14 @@ async def _produce(
             try:
                 for line in splitter.lines(chunk):
                     # For Java, a carriage return ends a line too.
-                    for text in line.removesuffix(b"\r").decode(errors="replace").split("\r"):
-                        records.append(reader.record(text))
+                    for text in line.removesuffix(b"\r").split(b"\r"):
+                        records.append(reader.record(text.decode(errors="surrogateescape")))
             finally:  # the lines before an invalid one are sent
                 await sender.send(records)
             if not chunk:
-                return
+                break
+    if sender.failed_count:
+        raise ClientError(f"Could not send up to {count_text(sender.failed_count, 'record')}.")
 
 
 class _Sender:
@@ -127,6 +131,7 @@ class _Sender:
         self._batch_bytes = setting(properties, "batch.size", 16 * 1024)
         self._patience_s = setting(properties, "max.block.ms", 60_000) / 1000
         self._producer: Producer | None = None
+        self.failed_count = 0  # an upper bound: other partitions may have accepted their share
 
     async def send(self, records: Sequence[Record]) -> None:
         """Send the records. With --sync, raises ClientError for the first that fails."""
@@ -157,6 +162,7 @@ class _Sender:
             if self._is_sync:
                 raise
             self._producer = None
+            self.failed_count += len(records)
             print(
                 f"ERROR Error when sending message to topic {self._topic}: {error}", file=sys.stderr
             )

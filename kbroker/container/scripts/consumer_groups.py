@@ -1,6 +1,7 @@
 """`kafka-consumer-groups`: lists, describes and deletes groups, and changes their offsets.
 
-Like Kafka's tool, it reports a failed action on standard output and still exits with 0.
+Like Kafka's tool, it reports a failed action on standard output. Unlike that tool, it then exits
+with 1, except for describing or deleting a group that does not exist.
 """
 
 from __future__ import annotations
@@ -9,20 +10,23 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.options.arguments import parse_partitions
+from kbroker.cli.shared.remote import check_complete
 from kbroker.client.admin.group_offsets import delete_group, delete_offsets
 from kbroker.client.errors import BrokerError
 from kbroker.common.inputs import UserError
 from kbroker.common.java_order import hash_map_order, string_hash
+from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.wire.errors import ErrorCode
 
 from . import group_descriptions, group_resets
-from .group_selection import chosen_names, consumer_groups, print_error
+from .group_selection import Reported, chosen_names, consumer_groups, print_error
 from .options import UNSUPPORTED, Syntax, parse
 from .session import admin_target, exception_text, reason_of, with_cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from kbroker.client.admin.groups import GroupListing
     from kbroker.client.cluster import Cluster, TopicPartition
 
     from .options import Options
@@ -72,8 +76,12 @@ def run(words: Sequence[str]) -> int:
         with_cluster(target, task)
     except group_resets.Misuse:
         raise
+    except Reported:
+        return 1
     except UserError as error:
         print_error(f"Executing consumer group command failed due to {reason_of(error)}")
+        # Scripts describe a group again and again while they wait for it.
+        return 0 if isinstance(error, group_descriptions.NoSuchGroup) else 1
     return 0
 
 
@@ -113,7 +121,11 @@ async def _list(cluster: Cluster, options: Options) -> None:
         for group in await consumer_groups(cluster)
         if group.state.lower() in states and (group.type or "classic") in types
     ]
-    columns = options.among("type", "state")
+    _print_groups(groups, options.among("type", "state"))
+    await check_complete(cluster, CONSUMER_OFFSETS, "Groups")
+
+
+def _print_groups(groups: Sequence[GroupListing], columns: Sequence[str]) -> None:
     if not columns:
         for group in groups:
             print(group.group_id)
@@ -141,6 +153,13 @@ async def _delete(cluster: Cluster, options: Options) -> None:
         print(f"* Group '{name}' could not be deleted due to: {exception_text(failed[name].code)}")
     if deleted:
         print(f"\nThese consumer groups were deleted successfully: {_quoted(deleted)}")
+    _check_gone(error.code for error in failed.values())
+
+
+def _check_gone(codes: Iterable[ErrorCode]) -> None:
+    """Raise Reported if a deletion has failed. A group that never existed is gone as well."""
+    if set(codes) - {ErrorCode.NONE, ErrorCode.GROUP_ID_NOT_FOUND}:
+        raise Reported
 
 
 def _quoted(names: Iterable[str]) -> str:
@@ -173,6 +192,7 @@ async def _delete_offsets(cluster: Cluster, options: Options) -> None:
         code = results[topic, index]
         status = f"Error: {exception_text(code)}" if code else "Successful"
         print(f"{topic:{width}} {'-' if index < 0 else index:<10} {status:15}")
+    _check_gone(results.values())
 
 
 class _Refused(Exception):

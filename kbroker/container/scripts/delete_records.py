@@ -26,27 +26,33 @@ def run(words: Sequence[str]) -> int:
     options = parse(SYNTAX, words)
     target, offsets = admin_target(options), _read(options.required("offset-json-file"))
 
+    failed = []
+
     async def delete(cluster: Cluster) -> None:
         print("Executing records delete operation\nRecords delete operation completed:")
         for (topic, index), offset in offsets.items():
-            result = await _delete(cluster, topic, index, offset)
+            outcome = await _delete(cluster, topic, index, offset)
+            if isinstance(outcome, str):
+                failed.append((topic, index))
+            result = f"{'error' if isinstance(outcome, str) else 'low_watermark'}: {outcome}"
             print(f"partition: {topic}-{index}\t{result}")
 
     with_cluster(target, delete)
-    return 0  # as in Kafka, also if a partition has failed
+    return 1 if failed else 0  # Kafka's tool always exits with 0
 
 
-async def _delete(cluster: Cluster, topic: str, index: int, offset: int) -> str:
+async def _delete(cluster: Cluster, topic: str, index: int, offset: int) -> int | str:
+    """Return the new low watermark, or the text of an error."""
     try:
         exists = await cluster.has_topic(topic) and index < len(cluster.topics[topic].partitions)
     except BrokerError as refusal:
-        return f"error: {exception_text(refusal.code)}"
+        return exception_text(refusal.code)
     if not exists:
-        return f"error: {exception_text(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)}"
+        return exception_text(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     outcomes = await delete_records(cluster, {(topic, index): offset})
     for error in outcomes.failures:
-        return f"error: {exception_text(error.code) if isinstance(error, BrokerError) else error}"
-    return f"low_watermark: {outcomes.done[topic, index]}"
+        return exception_text(error.code) if isinstance(error, BrokerError) else str(error)
+    return outcomes.done[topic, index]
 
 
 def _read(path: str) -> dict[TopicPartition, int]:

@@ -68,6 +68,8 @@ def run(words: Sequence[str]) -> int:
                 print(f"{skipped} due to error: it has no leader that responds.", file=sys.stderr)
             elif (offset := found[name, index].offset) != -1:
                 print(f"{name}:{index}:{offset}")
+        if wanted.keys() - found.keys():
+            raise UserError("Some offsets are missing. --topic-partitions asks only for others.")
 
     with_cluster(target, print_offsets)
     return 0

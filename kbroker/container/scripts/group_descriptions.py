@@ -35,13 +35,17 @@ class Column(NamedTuple):
     grows: bool = False
 
 
+class NoSuchGroup(UserError):
+    """The one group that was asked for does not exist, which answers the question in full."""
+
+
 async def describe(cluster: Cluster, options: Options) -> None:
     names = sorted(await chosen_names(cluster, options))
     found = await find_groups(cluster, names)
     for name in names:
         if name not in found or not is_consumer_group(found[name]):
             problem = "is not a consumer group" if name in found else "not found"
-            raise UserError(
+            raise (NoSuchGroup if len(names) == 1 else UserError)(
                 f"org.apache.kafka.common.errors.GroupIdNotFoundException: Group {name} {problem}."
             )
     is_verbose = "verbose" in options

@@ -27,7 +27,7 @@ from kbroker.common.inputs import UserError
 from kbroker.common.java_order import hash_map_order, string_hash, topic_partition_hash
 
 from .group_descriptions import Column, print_table
-from .group_selection import chosen_names, print_error
+from .group_selection import Reported, chosen_names, print_error
 from .options import integer
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ COLUMNS = (
 
 
 class Misuse(UserError):
-    """The options do not fit the group. Unlike other failures, this one changes the exit status."""
+    """The options do not fit the group. Unlike other failures, it goes to standard error."""
 
 
 class Reset:
@@ -63,6 +63,7 @@ class Reset:
 
     def __init__(self, options: Options) -> None:
         self._options = options
+        self._has_failed = False
         options.exclude("dry-run", "execute")
         scenario = options.one_of(*SCENARIOS)
         if not options.among("topic", "all-topics", "from-file"):
@@ -83,6 +84,7 @@ class Reset:
                     f"Assignments can only be reset if the group '{name}' is inactive, but the "
                     f"current state is {existing[name].state}."
                 )
+                self._has_failed = True
                 continue
             offsets = await self._plan(cluster, name)
             if offsets and "execute" in self._options:
@@ -97,6 +99,8 @@ class Reset:
             print_table(COLUMNS, [dict(zip(headings, row, strict=True)) for row in rows])
         else:
             print()
+        if self._has_failed:
+            raise Reported
 
     async def _plan(self, cluster: Cluster, name: str) -> dict[TopicPartition, int]:
         """Return a group's new offsets, in the order of Kafka's tool."""
@@ -110,6 +114,7 @@ class Reset:
             wanted = [PartitionsArgument(topic, tuple(each)) for topic, each in indexes.items()]
         if self._way is None and not given:
             print_error(f"No reset plan for group {name} found.")
+            self._has_failed = True
         partitions = await partitions_of(cluster, wanted)
         for topic, index in partitions if isinstance(self._way, ShiftBy) else ():
             if (topic, index) not in committed:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.cli.shared.remote import check_complete
 from kbroker.client.admin.groups import CONSUMER_PROTOCOL, CONSUMER_TYPE, list_groups
 from kbroker.common.java_order import hash_map_order, string_hash
+from kbroker.controller.topic_names import CONSUMER_OFFSETS
 
 if TYPE_CHECKING:
     from kbroker.client.admin.groups import GroupListing
@@ -30,8 +32,13 @@ async def consumer_groups(cluster: Cluster) -> list[GroupListing]:
 async def chosen_names(cluster: Cluster, options: Options) -> list[str]:
     """Return the names of --group, or those of all consumer groups for --all-groups."""
     if "all-groups" in options:
+        await check_complete(cluster, CONSUMER_OFFSETS, "Groups")
         return [group.group_id for group in await consumer_groups(cluster)]
     return list(dict.fromkeys(options.all("group")))
+
+
+class Reported(Exception):
+    """An action has failed for some groups or partitions, and has printed why."""
 
 
 def print_error(message: str) -> None:

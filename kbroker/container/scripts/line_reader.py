@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.common.inputs import UserError
@@ -66,6 +67,8 @@ class LineReader:
 
     def _header(self, pair: str) -> tuple[str, bytes | None]:
         key, value = self._cut(pair, "headers.key.separator")
+        if re.search("[\udc80-\udcff]", pair if key is None else key):
+            raise UserError(f"A header key on line number {self._number} is not UTF-8.")
         if key is None:
             return pair, None
         if key == self._null:
@@ -85,4 +88,6 @@ class LineReader:
         )
 
     def _bytes(self, text: str | None) -> bytes | None:
-        return None if text is None or text == self._null else text.encode()
+        if text is None or text == self._null:
+            return None
+        return text.encode(errors="surrogateescape")

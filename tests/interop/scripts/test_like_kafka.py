@@ -6,6 +6,7 @@ To record anew: KBROKER_RECORD=1 pytest tests/interop/scripts/test_like_kafka.py
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 
 import pytest
@@ -27,6 +28,17 @@ SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
 }
+# Commands that fail, after which Kafka's tools exit with 0 and ours with 1.
+FAILED = re.compile(
+    r"""^(\$\ kafka-(?:
+        (?:consumer-groups|delete-records)\ (?!.*(?:--describe|offsets\ --group\ missing)).*\n
+            (?:\|.*\n)*\|(?:.*\t)?[Ee]rror:\ .*\n
+        |consumer-groups\ .*--reset-offsets\ .*--topic\ missing\ .*\n
+        |console-producer\ \$B\ --topic\ small\ .*\n
+        |\S+\ .*--command-config\ \$D/short\ .*\n
+    )(?:\|.*\n)*)exit\ 0$""",
+    re.MULTILINE | re.VERBOSE,
+)
 
 pytestmark = pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda each: each.__name__)
 
@@ -48,7 +60,7 @@ def transcript_of(scenario, run, folder):
 
 def test_our_scripts_match_the_recording(scenario, tmp_path):
     recorded = (RECORDINGS / f"{scenario.__name__}.txt").read_bytes().decode()
-    assert transcript_of(scenario, run_script, tmp_path) == recorded
+    assert transcript_of(scenario, run_script, tmp_path) == FAILED.sub(r"\1exit 1", recorded)
 
 
 @pytest.mark.full

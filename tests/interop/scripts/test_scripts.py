@@ -164,6 +164,49 @@ def test_a_record_that_is_too_large_fits_when_the_producer_compresses_it(running
         assert run(line, running.bootstrap, "a" * 999).status == status
 
 
+def test_a_producer_whose_lines_are_refused_says_how_many_and_fails(running):
+    run("kafka-topics --create --topic keyed --config cleanup.policy=compact", running.bootstrap)
+    result = run("kafka-console-producer --topic keyed", running.bootstrap, "no key\n" * 10)
+    assert result.status == 1
+    assert "up to 10 records" in result.stderr
+
+
+def test_a_producer_sends_bytes_that_are_not_utf8_unchanged(root, running):
+    command = [root / "usr/bin/kafka-console-producer", "--bootstrap-server", running.bootstrap]
+    command += ["--topic", "latin"]
+    subprocess.run(command, input=b"m\xfcller\n", check=True, timeout=TIMEOUT_S)
+    assert [each.value for each in running.records("latin")] == [b"m\xfcller"]
+    command += ["--property", "parse.headers=true"]
+    done = subprocess.run(command, input=b"\xfc:1\tv\n", capture_output=True, timeout=TIMEOUT_S)
+    assert (done.returncode, b"header key on line number 1" in done.stderr) == (1, True)
+
+
+@pytest.mark.parametrize("action", ["--describe", "--delete"])
+def test_describing_or_deleting_a_group_that_does_not_exist_is_no_failure(running, action):
+    result = run(f"kafka-consumer-groups {action} --group absent", running.bootstrap)
+    assert (result.status, "GroupIdNotFoundException" in result.stdout) == (0, True)
+
+
+def test_a_consumer_that_the_broker_refuses_fails(running):
+    result = run("kafka-console-consumer --topic in/valid", running.bootstrap)
+    assert (result.status, "terminating consumer process" in result.stderr) == (1, True)
+
+
+@pytest.mark.slow
+def test_listings_that_lack_a_partition_show_the_rest_and_fail():
+    with testing.cluster(nodes=3, settings={"offsets.topic.replication.factor": "1"}) as kafka:
+        at = kafka.nodes[0].bootstrap
+        run("kafka-topics --create --topic lost --replica-assignment 3,1", at)
+        run("kafka-topics --create --topic __consumer_offsets --replica-assignment 3", at)
+        kafka.stop(3)
+        until(lambda: "none" in run("kafka-topics --describe --topic lost", at).stdout)
+        assert run("kafka-get-offsets --topic lost", at)[:2] == (1, "lost:1:0\n")
+        assert run("kafka-get-offsets --topic lost --partitions 1", at)[:2] == (0, "lost:1:0\n")
+        for words in ("--list", "--delete --all-groups"):
+            result = run(f"kafka-consumer-groups {words}", at)
+            assert (result.status, "Groups may be missing" in result.stdout) == (1, True)
+
+
 def test_a_health_check_waits_for_a_broker_that_starts_later(root, nowhere):
     with start(root, "kafka-topics --list", nowhere) as check:
         assert "Trying again" in check.stderr.readline()
@@ -186,6 +229,7 @@ def test_without_a_broker_a_script_says_what_failed(line, said, nowhere, tmp_pat
     # A shorter timeout can pass on a busy machine before the first connection is refused.
     (tmp_path / "short").write_text("default.api.timeout.ms=1000\n")
     result = run(f"{line} --command-config {tmp_path}/short", nowhere, "record\n")
+    assert result.status == 1
     assert said in result.stdout + result.stderr
     assert ("Trying again" in result.stderr) is (line != "kafka-broker-api-versions")
 
