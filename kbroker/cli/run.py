@@ -2,7 +2,7 @@
 
 COMMAND finds the addresses in KAFKA_BOOTSTRAP_SERVERS. Its exit status becomes that of
 `kbroker run`, or 128 + n if signal n ended it. Signals are passed on to it. If COMMAND succeeds
-but --check has found errors, the status is 65.
+but --check has found errors, the status is 65, and after an unexpected exception in a broker 70.
 """
 
 from __future__ import annotations
@@ -51,6 +51,7 @@ if TYPE_CHECKING:
 
 FREE_PORT = 0
 CHECK_FAILED_STATUS = 65  # EX_DATAERR; test runners use the small numbers
+BROKER_FAILED_STATUS = 70  # EX_SOFTWARE
 NOT_FOUND_STATUS = 127
 NOT_EXECUTABLE_STATUS = 126
 INTERRUPTED_STATUS = 130  # interrupted before the command started
@@ -66,7 +67,8 @@ the limits, and ignored or blocked signals, except an ignored SIGPIPE or SIGXFSZ
 on to it.
 
 The exit status is the command's, or 128 + n if signal n ended it. It is 127 if the command is not
-found, 126 if it cannot be executed, and 65 if it succeeds but --check has found errors.
+found, and 126 if it cannot be executed. If the command succeeds, it is 70 if a broker has had an
+unexpected exception, and otherwise 65 if --check has found errors.
 
 examples:
   kbroker run --topic orders:3 -- npm test
@@ -139,7 +141,8 @@ def run(arguments: argparse.Namespace) -> int:
     if status != 0 and companions.account:
         print(companions.account, file=sys.stderr)
     if failures.texts:
-        print(f"Warning: {failures_text(failures.texts)}", file=sys.stderr)
+        print(failures_text(failures.texts), file=sys.stderr)
+        return status or BROKER_FAILED_STATUS
     return CHECK_FAILED_STATUS if status == 0 and companions.has_errors else status
 
 

@@ -110,7 +110,7 @@ def test_pytest_fails_a_failed_operation_and_warns_of_jobs_and_ended_nodes(tmp_p
 
 @pytest.mark.slow
 @pytest.mark.parametrize("options", ["", "--check", "--nodes 2", "--nodes 2 --check"])
-def test_run_warns_once_and_keeps_the_status_of_its_command(tmp_path, monkeypatch, options):
+def test_run_names_the_exception_once_and_fails(tmp_path, monkeypatch, options):
     plant(RETENTION, tmp_path, monkeypatch)
     words = [f"--set={key}={value}" for key, value in OFTEN.items()]
     words += ["--topic=orders:2", "--log-level=OFF", *options.split()]
@@ -118,7 +118,7 @@ def test_run_warns_once_and_keeps_the_status_of_its_command(tmp_path, monkeypatc
 
     status, output = python(tmp_path, "kbroker", "run", *words, "--", *command)
 
-    assert (status, output.count("Warning: kbroker failed"), output.count(NAMED)) == (0, 1, 1)
+    assert (status, output.count("kbroker failed"), output.count(NAMED)) == (70, 1, 1)
 
 
 def check_nobody_is_blamed(status, output):
