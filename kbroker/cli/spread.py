@@ -46,7 +46,7 @@ instead, which is slower.
 The group gets offsets at the start of TARGET, so its consumers read all of it, whatever their
 `auto.offset.reset`. Without --commit, the group may still have members. Its offsets cannot be set
 then, and a warning says that its consumers need `auto.offset.reset=earliest`. A group without
-offsets in SOURCE is usually a mistyped name, so it causes a warning, and at a terminal a question.
+offsets in SOURCE is usually a mistyped name, so --commit refuses it, or asks at a terminal.
 
 If the command is interrupted or killed, run it again. It continues where it was, and no record is
 lost or written twice, because records and positions are written in one transaction. Consumers that
@@ -97,7 +97,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--from-beginning",
         action="store_true",
-        help="with --commit: do not warn or ask if GROUP has no offsets in SOURCE",
+        help="with --commit: go on even if GROUP has no offsets in SOURCE",
     )
     parser.add_argument(
         "--back",
@@ -142,9 +142,9 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _confirm_group(arguments: argparse.Namespace, plan: SpreadPlan, *, may_ask: bool) -> None:
-    """Warn of a group without offsets in the source, which is usually a mistyped name.
+    """Check that the group has offsets in the source, since its name may be mistyped.
 
-    Raises UserError if a user who was asked does not want to go on.
+    Raises UserError if it has none, unless the user is asked and wants to go on.
     """
 
     async def is_known(cluster: Cluster) -> bool:
@@ -154,14 +154,16 @@ def _confirm_group(arguments: argparse.Namespace, plan: SpreadPlan, *, may_ask: 
 
     if with_cluster(arguments, is_known):
         return
-    _warn(
-        f"Group {arguments.group!r} has no offsets in {plan.source!r}, so all records are spread. "
-        "Check its name; --from-beginning says that this is intended."
+    doubt = (
+        f"Group {arguments.group!r} has no offsets in {plan.source!r}, so all records would be "
+        "spread. Check its name; --from-beginning says that this is intended."
     )
-    if may_ask:
-        print("Go on? [y/N] ", end="", flush=True)
-        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-            raise UserError("Nothing was spread.")
+    if not may_ask:
+        raise UserError(doubt)
+    _warn(doubt)
+    print("Go on? [y/N] ", end="", flush=True)
+    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise UserError("Nothing was spread.")
 
 
 async def _spread(

@@ -78,16 +78,14 @@ def test_invalid_spread_arguments_are_explained(
     assert terminal.run("spread", *words.split(), status=1) == f"kbroker: {sentence}\n"
 
 
-@pytest.mark.parametrize("is_intended", [False, True])
-def test_a_script_that_moves_a_group_without_offsets_gets_a_warning_and_goes_on(
-    terminal, is_intended
-):
-    name = f"fresh-{is_intended}"
+def test_a_script_moves_a_group_without_offsets_only_with_from_beginning(terminal):
+    name = "fresh"
     terminal.run("topics", "create", f"{name}:1")
     terminal.run("produce", name, typed="a\nb\n")
     words = ["spread", name, f"{name}-wide", "--partitions=2", f"--group={name}", "--commit"]
-    _, warnings = terminal.run_with_errors(*words, *["--from-beginning"] * is_intended)
-    assert (f"Group '{name}' has no offsets in '{name}'" in warnings) is not is_intended
+    assert f"Group '{name}' has no offsets in '{name}'" in terminal.run(*words, status=1)
+    assert f"{name}-wide" not in terminal.run("topics", "list")
+    terminal.run_with_errors(*words, "--from-beginning")
     read = terminal.run("consume", f"{name}-wide", f"--group={name}", "--max=2", "--timeout=30")
     assert sorted(read.split()) == ["a", "b"]
 
@@ -110,7 +108,7 @@ def test_a_user_at_a_terminal_is_asked_before_a_group_without_offsets_is_moved(
 
 
 def test_a_script_whose_output_is_a_terminal_but_whose_input_is_not_is_not_asked(
-    terminal, monkeypatch
+    terminal, monkeypatch, capfd
 ):
     terminal.run("topics", "create", "unasked:1")
     words = ["spread", "unasked", "unasked-wide", "--partitions=2", "--group=unasked", "--commit"]
@@ -123,7 +121,8 @@ def test_a_script_whose_output_is_a_terminal_but_whose_input_is_not_is_not_asked
     ):
         patch.setattr(sys, "stdin", stdin)
         patch.setattr(sys, "stdout", out)
-        assert main(words) == 0
+        assert main(words) == 1
+    assert "--from-beginning" in capfd.readouterr().err
 
 
 def test_a_resumed_run_must_have_the_options_of_the_first(terminal):
