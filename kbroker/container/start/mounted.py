@@ -55,7 +55,9 @@ def bitnami_file(name: str) -> str | None:
 
 
 def default_file() -> str | None:
-    """Return the file that the default command reads. Raises ConfigError."""
+    """Return the file that the default command reads. Raises ConfigError or UserError."""
+    for source, _ in _copies():
+        _check_readable(source)
     if found := existing(APACHE_FILE) or bitnami_file("server.properties"):
         return found
     paths = (existing(f"{each}/server.properties") for each in (_BITNAMI_CONFIG, _APACHE_CONFIG))
@@ -86,6 +88,7 @@ def _copy(source: str, target: str) -> None:
 
 def run_init_scripts() -> None:
     """Run the scripts for the first start of Bitnami's image. Raises UserError if one fails."""
+    _check_readable(_INIT_SCRIPTS)
     names = _names_in(_INIT_SCRIPTS)
     if not names or existing(_INIT_DONE):
         return
@@ -160,6 +163,20 @@ def _is_users(path: str) -> bool:
 def _files() -> Iterator[str]:
     for directory in (*(source for source, _ in _copies()), *_DIRECTORIES):
         yield from (f"{directory}/{name}" for name in _names_in(directory))
+
+
+def _check_readable(directory: str) -> None:
+    """Raise UserError for a mount whose files would be missed, such as the settings for logins."""
+    try:
+        os.listdir(ROOT + directory)
+    except (FileNotFoundError, NotADirectoryError):
+        return
+    except OSError as error:
+        if os.path.lexists(ROOT + directory):
+            raise UserError(
+                f"Cannot read {directory}: {error.strerror}. Change its permissions, or the "
+                "container's user."
+            ) from error
 
 
 def _names_in(directory: str) -> list[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.text import split_byte_order_mark
 from kbroker.config.errors import ConfigError
 from kbroker.config.files.image_conventions import java_option_settings
 from kbroker.config.files.listener_texts import controller_name, inter_broker_name, protocols_in_use
@@ -13,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
 SECRETS_DIRECTORY: Final = "/etc/kafka/secrets"
-PASSWORD_CHARACTERS_MAX: Final = 64 * 1024
+PASSWORD_BYTES_MAX: Final = 64 * 1024
 _STORES: Final = {
     "KAFKA_SSL_KEYSTORE_FILENAME": "ssl.keystore.location",
     "KAFKA_SSL_TRUSTSTORE_FILENAME": "ssl.truststore.location",
@@ -64,13 +65,27 @@ def _store_settings(
         return
     for (variable, key), path in files.items():
         if key not in keys or os.path.exists(path):
-            yield variable, key, path if variable in _STORES else _password(variable, path)
+            text = path if variable in _STORES else _password(variable, path)
+            if text is not None:
+                yield variable, key, text
+            elif is_needed:
+                raise ConfigError(
+                    f"The file that {variable} names must hold a password in UTF-8, of at most "
+                    f"{PASSWORD_BYTES_MAX} bytes."
+                )
 
 
-def _password(variable: str, path: str) -> str:
+def _password(variable: str, path: str) -> str | None:
+    """Return the password in a file, or None if the file is too long or is not text."""
     try:
-        with open(path, encoding="utf-8-sig", errors="replace") as file:
-            return file.read(PASSWORD_CHARACTERS_MAX).rstrip("\r\n")
+        with open(path, "rb") as file:
+            content = file.read(PASSWORD_BYTES_MAX + 1)
+        if len(content) > PASSWORD_BYTES_MAX:
+            return None
+        encoding, content = split_byte_order_mark(content)
+        return content.decode(encoding or "utf-8").rstrip("\r\n")
+    except UnicodeDecodeError:
+        return None
     except OSError as error:
         # Without the path: the variable is often set to the password itself by mistake.
         raise ConfigError(

@@ -1,12 +1,14 @@
 """Turns the keys of a broker that used ZooKeeper into those of a KRaft node.
 
 ZooKeeper is never contacted. A broker runs alone unless controller.quorum.voters is added, and
-everything else that a member of a quorum needs is derived from that key.
+everything else that a member of a quorum needs is derived from that key. Without it, a
+broker whose keys show that it is one of several is refused.
 """
 
 from __future__ import annotations
 
 import logging
+import re
 import socket
 from typing import TYPE_CHECKING, Final
 
@@ -35,10 +37,8 @@ _AUTHORIZERS: Final = (
 )
 _ADDRESS_KEYS: Final = ("host.name", "port", "advertised.host.name", "advertised.port")
 _OFFSETS_REPLICAS: Final = "offsets.topic.replication.factor"
-_REPLICA_COUNTS: Final = (
-    *(_OFFSETS_REPLICAS, "default.replication.factor", "min.insync.replicas"),
-    "transaction.state.log.replication.factor",
-)
+# Above 1, these keep a single broker from having groups, new topics or writes with acks=all.
+_REPLICA_COUNTS: Final = (_OFFSETS_REPLICAS, "default.replication.factor", "min.insync.replicas")
 _HOW_TO_JOIN: Final = (
     "To form one cluster, give every broker the same variable with the id and host of each and an "
     "unused port, such as "
@@ -78,6 +78,13 @@ def without_zookeeper(given: Mapping[str, str]) -> dict[str, str]:
         # With ZooKeeper, nodes could load the ACLs without being super users.
         waits = BrokerConfig.kbroker_authorizer_wait_for_acls.name
         return {waits: "false"} | _in_quorum(keys, voters)
+    if cause := _evidence_of_cluster(keys):
+        raise ConfigError(
+            f"This broker would be a cluster of its own, because kbroker does not use ZooKeeper, "
+            f"but {cause} shows that there are others. {_HOW_TO_JOIN}. If it is the only broker, "
+            f"set KAFKA_CONTROLLER_QUORUM_VOTERS={keys.get('broker.id', '1').strip()}"
+            "@localhost:29999 instead."
+        )
     if sign := _sign_of_cluster(keys):
         log.warning(
             "this broker is a cluster of its own, because kbroker does not use ZooKeeper, but %s "
@@ -89,10 +96,29 @@ def without_zookeeper(given: Mapping[str, str]) -> dict[str, str]:
     return keys
 
 
-def _sign_of_cluster(keys: Mapping[str, str]) -> str | None:
-    for key in (*_REPLICA_COUNTS, "broker.id"):
+def _evidence_of_cluster(keys: Mapping[str, str]) -> str | None:
+    """Return a setting that makes sense only with several brokers."""
+    if count := _first_above_one(keys, *_REPLICA_COUNTS):
+        return count
+    if broker_id := _first_above_one(keys, "broker.id"):
+        numbered = rf"[a-z][a-z_-]*0*{java_integer(keys['broker.id'].strip())}(\..*)?"
+        for host in _advertised_hosts(keys):
+            if re.fullmatch(numbered, host):
+                return f"{broker_id} on the host {host}"
+    return None
+
+
+def _first_above_one(keys: Mapping[str, str], *names: str) -> str | None:
+    for key in names:
         if (java_integer(keys.get(key, "").strip()) or 0) > 1:
             return f"{key}={keys[key].strip()}"
+    return None
+
+
+def _sign_of_cluster(keys: Mapping[str, str]) -> str | None:
+    """Return a setting that is usual with several brokers, but that single ones have too."""
+    if found := _first_above_one(keys, "transaction.state.log.replication.factor", "broker.id"):
+        return found
     # With Kafka's default of three replicas, a single broker would have had no consumer groups.
     for host in () if _OFFSETS_REPLICAS in keys else _advertised_hosts(keys):
         if host[:1].isalpha() and host.partition(".")[0][-1].isdigit():

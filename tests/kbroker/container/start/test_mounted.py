@@ -107,10 +107,21 @@ def test_a_file_that_cannot_be_copied_gets_a_warning(container, caplog):
     assert "cannot copy /mnt/shared/config/certs/a to /opt/kafka/config/certs/a" in warnings(caplog)
 
 
-def test_a_directory_that_cannot_be_listed_gets_a_warning(container, caplog):
-    container.path(INIT).symlink_to(container.path(INIT))
+@pytest.mark.parametrize("directory", [INIT, "/mnt/shared/config", "/bitnami/kafka/config"])
+def test_mounted_settings_or_scripts_that_cannot_be_listed_end_the_start(
+    container, capsys, directory
+):
+    container.path(directory).parent.mkdir(parents=True, exist_ok=True)
+    container.path(directory).symlink_to(container.path(directory))
+    assert container.status("run") == 1
+    assert f"Cannot read {directory}" in capsys.readouterr().err
+
+
+def test_another_directory_that_cannot_be_listed_gets_a_warning(container, caplog):
+    container.path("/etc").mkdir(exist_ok=True)
+    container.path("/etc/kafka-rest").symlink_to(container.path("/etc/kafka-rest"))
     container.start()
-    assert f"ignoring the files in {INIT}" in warnings(caplog)
+    assert "ignoring the files in /etc/kafka-rest" in warnings(caplog)
 
 
 def test_an_executable_init_script_runs_with_its_own_interpreter(container, caplog, capfd):

@@ -123,6 +123,20 @@ TRUST = {"SSL_TRUSTSTORE_FILENAME": "trust", "SSL_TRUSTSTORE_CREDENTIALS": "pass
 TLS = {"LISTENERS": "PLAINTEXT://:1,SSL://:2"}
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_password_file_is_utf8_or_has_a_byte_order_mark(config, tmp_path, encoding):
+    (tmp_path / "key").write_bytes("müller\r\n".encode(encoding))
+    assert config(**TLS, SSL_KEY_CREDENTIALS="key").ssl_key_password == "müller"
+
+
+@pytest.mark.parametrize("content", [b"m\xfcller", b"x" * 70_000], ids=["latin-1", "long"])
+def test_a_password_that_cannot_be_read_exactly_is_refused_if_needed(config, tmp_path, content):
+    (tmp_path / "key").write_bytes(content)
+    with pytest.raises(UserError, match=r"KAFKA_SSL_KEY_CREDENTIALS .* UTF-8"):
+        config(**TLS, SSL_KEY_CREDENTIALS="key")
+    assert config(SSL_KEY_CREDENTIALS="key").ssl_key_password is None
+
+
 def test_a_trust_store_is_read_only_if_it_is_needed(config, tmp_path):
     among_nodes = TLS | TRUST | {"SECURITY_INTER_BROKER_PROTOCOL": "SSL"}
     assert config(**among_nodes).ssl_truststore_location is None
@@ -383,7 +397,10 @@ def test_only_a_zookeeper_setup_gets_the_standard_authorizer_for_the_old_one(con
     ("variables", "warns"),
     [
         ({"BROKER_ID": "2"}, True),
-        ({"DEFAULT_REPLICATION_FACTOR": "2"}, True),
+        ({"BROKER_ID": "1001", "ADVERTISED_HOST_NAME": "kafka"}, True),
+        ({"TRANSACTION_STATE_LOG_REPLICATION_FACTOR": "3"}, True),
+        ({"BROKER_ID": "1", "ADVERTISED_HOST_NAME": "kafka3"}, True),
+        ({"BROKER_ID": "2", "ADVERTISED_HOST_NAME": "10.0.0.2"}, True),
         ({"ADVERTISED_HOST_NAME": "kafka1"}, True),
         ({"ADVERTISED_HOST_NAME": "kafka1", "OFFSETS_TOPIC_REPLICATION_FACTOR": "1"}, False),
         ({"ADVERTISED_HOST_NAME": "10.0.0.1", "BROKER_ID": "1"}, False),
@@ -395,6 +412,24 @@ def test_settings_that_suggest_a_cluster_get_a_warning_with_the_fix(
     config(**ZOOKEEPER, **variables)
     warnings = [each.message for each in caplog.records if each.levelname == "WARNING"]
     assert any("KAFKA_CONTROLLER_QUORUM_VOTERS=" in each for each in warnings) == warns
+
+
+@pytest.mark.parametrize(
+    ("variables", "cause"),
+    [
+        ({"OFFSETS_TOPIC_REPLICATION_FACTOR": "3"}, "offsets.topic.replication.factor=3"),
+        ({"DEFAULT_REPLICATION_FACTOR": "2"}, "default.replication.factor=2"),
+        ({"MIN_INSYNC_REPLICAS": "2"}, "min.insync.replicas=2"),
+        ({"BROKER_ID": "2", "ADVERTISED_HOST_NAME": "kafka2"}, "kafka2"),
+        ({"BROKER_ID": "3", "ADVERTISED_LISTENERS": "PLAINTEXT://broker-03.lan:1"}, "broker-03"),
+    ],
+)
+def test_one_of_several_zookeeper_brokers_is_refused_without_voters(config, variables, cause):
+    with pytest.raises(UserError, match=f"{cause}.*KAFKA_CONTROLLER_QUORUM_VOTERS=") as refusal:
+        config(**ZOOKEEPER, **variables)
+    alone = re.findall(r"VOTERS=(\S+)", str(refusal.value))[-1]
+    found = config(**ZOOKEEPER, **variables, CONTROLLER_QUORUM_VOTERS=alone)
+    assert found.process_roles == ("broker", "controller")
 
 
 def test_the_voters_make_a_zookeeper_broker_a_member_of_the_quorum(config):
