@@ -13,6 +13,7 @@ from kbroker.config.checks.roles import CONTROLLER, meets_others
 from kbroker.storage.checkpoint.checkpoint_files import (
     LEADER_EPOCH_CHECKPOINT,
     PARTITION_METADATA,
+    RECOVERY_POINT_CHECKPOINT,
     uuid_text,
 )
 from kbroker.storage.errors import CorruptBatch, CorruptFile, DiskError
@@ -103,7 +104,8 @@ def lost_metadata_text(error: LostMetadata, end_offset: int, log_dir: str) -> st
         "controller its latest data back. If they are gone, stop all nodes, restore the "
         f"controller's backup again, and replace its {METADATA_LOG} with a copy of "
         f"{log_dir}/{METADATA_LOG}, which ends at offset {end_offset}. If several nodes say this, "
-        "copy from the one with the highest offset"
+        "copy from the one with the highest offset. With several controllers, put the copy on each "
+        f"of the others, and delete the {RECOVERY_POINT_CHECKPOINT} beside it"
     )
 
 

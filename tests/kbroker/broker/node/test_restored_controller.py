@@ -273,11 +273,14 @@ def test_a_voter_refuses_a_quorum_of_one_that_was_away_and_one_with_a_new_disk(l
         await trio.sleep(30)  # until their log is the longer one
 
         survivor.start()
+        await survivor.ended()
+        assert "delete the recovery-point-offset-checkpoint" in str(survivor.errors[-1])
         await assert_refused(survivor)
 
         for each in (away, emptied):
-            each.kill()
+            await stop(each)
             replace(each, METADATA, survivor.disk.files(METADATA))
+            each.disk.put(f"{DATA}/recovery-point-offset-checkpoint", None)  # of the longer log
         await start(cluster, 1, 2, 3)
         await in_sync(cluster, survivor.id, 2)
         assert values_of(survivor) == [b"kept"]
