@@ -33,6 +33,7 @@ from kbroker.drills.turns import Turns
 from kbroker.system.usage import this_machine
 
 from .jobs.choosing import choose, is_open
+from .jobs.sharing import remedies
 from .placeholders import with_placeholders_left
 from .profiling import after_first_round, after_second_round, in_phase, learn, topology_of
 from .reaching import check_reached, has_started, is_silent
@@ -75,7 +76,7 @@ async def baseline_run(options: Options, template: Template) -> tuple[Verdict, S
     """
     began_s = trio.current_time()
     system = System(options=options, template=template, turns=Turns(options.on_long_work))
-    usage = Usage() if is_open(options) else None
+    usage = Usage() if is_open(options) or options.jobs > 1 else None
     worklog = Worklog()
     worklog.begin(None, "making the baseline run")
     async with worklog.telling(options.on_long_work):
@@ -92,9 +93,11 @@ async def baseline_run(options: Options, template: Template) -> tuple[Verdict, S
             baseline = await _attempt(replace(system, has_late_results=True), usage)
     verdict, system = baseline.verdict, baseline.system
     if usage is not None and not verdict.errors:
-        count, sentence = choose(options, usage, this_machine())
-        options.on_long_work(sentence)
-        system = replace(system, options=replace(options, jobs=count))
+        system = replace(system, seems_separate=not remedies(options, usage))
+        if is_open(options):
+            count, sentence = choose(options, usage, this_machine())
+            options.on_long_work(sentence)
+            system = replace(system, options=replace(options, jobs=count))
     seconds = trio.current_time() - began_s
     sees_late_results = system.can_share_start or system.has_late_results
     has_few = len(baseline.rounds[0].outputs) < template.record_count

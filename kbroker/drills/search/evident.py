@@ -28,7 +28,7 @@ def is_diagnosed(finding: DrillFinding) -> bool:
 def fail_evident(verdicts: FinalVerdicts, *, seem_separate: bool) -> list[Scenario]:
     """Make the evident ones of the unconfirmed errors count, and return their scenarios.
 
-    `seem_separate` says that kbroker has watched the service before it ran several jobs.
+    `seem_separate` says that kbroker has watched the service, and saw nothing that jobs share.
     """
     rounds = (each for scenario in verdicts for each in verdicts.on_rounds(scenario))
     doubts = [

@@ -112,7 +112,7 @@ class Search:
                     for _ in range(options.jobs):
                         jobs.start_soon(self._work)
                 await self._recheck_accepted()
-            for scenario in fail_evident(self.verdicts, seem_separate=options.chooses_jobs):
+            for scenario in fail_evident(self.verdicts, seem_separate=self._system.seems_separate):
                 self._on_verdict(scenario)
         finally:
             for (scenario, *earlier), verdict in list(self._unsettled.items()):
@@ -275,7 +275,7 @@ class Search:
             for each in verdicts
             for error in each.errors
             if error.rule == "lost"
-            if is_alone or self._system.options.chooses_jobs or is_diagnosed(error)
+            if is_alone or self._system.seems_separate or is_diagnosed(error)
             if error not in [known for known, _ in self._suspicions.known_errors(each)]
         }
 

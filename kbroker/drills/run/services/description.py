@@ -35,6 +35,7 @@ class System:
     topology: Topology = field(default_factory=Topology)
     can_share_start: bool = False  # many rounds can be run without restarting the services
     has_late_results: bool = False  # they can come long after their commit, as from an outbox
+    seems_separate: bool = False  # kbroker has watched it, and saw nothing that jobs would share
     slowdown: float = 1.0  # how many times longer work takes, because the CPU is busy
 
     @property

@@ -104,6 +104,7 @@ class World:
         detailed=(),
         essential=(),
         histories=(),
+        seems_separate=False,
         **asked,
     ):
         system = System(
@@ -112,6 +113,7 @@ class World:
             profile=profile(calls=working(DB, Link("cache"), Site.WRITE, Site.COMMIT)),
             expected_results=self.books.expected_results,
             can_share_start=can_share_start,
+            seems_separate=seems_separate,
         )
         told = set()
 

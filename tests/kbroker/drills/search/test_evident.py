@@ -81,18 +81,18 @@ async def test_losses_beside_other_jobs_fail_only_if_each_shows_a_mistake(
 
     judge, world.loses = scenario_runner.judge_start, once(world, FIRST, LATER)
     monkeypatch.setattr(scenario_runner, "judge_start", judge_start)
-    assert bool(failed(await world.run(RESETS, jobs=2, chooses_jobs=False))) == failing
+    assert bool(failed(await world.run(RESETS, jobs=2, seems_separate=False))) == failing
 
 
 @pytest.mark.parametrize(
-    ("chooses_jobs", "names", "fails"),
+    ("seems_separate", "names", "fails"),
     [(True, [FIRST], True), (False, [FIRST], False), (True, [FIRST, RESETS[1]], False)],
 )
 async def test_an_unexplained_loss_beside_other_jobs_fails_if_it_is_single_and_none_seem_to_share(
-    autojump_clock, world, chooses_jobs, names, fails
+    autojump_clock, world, seems_separate, names, fails
 ):
     world.loses = once(world, *names)
-    assert bool(failed(await world.run(RESETS, jobs=2, chooses_jobs=chooses_jobs))) == fails
+    assert bool(failed(await world.run(RESETS, jobs=2, seems_separate=seems_separate))) == fails
 
 
 @pytest.mark.parametrize(("expect", "fails"), [("exactly-once", True), ("at-least-once", False)])

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.drills.search import baseline_run
+from kbroker.drills.search import baseline_run, drilled
 from kbroker.system.usage import Observer, portable
 from kbroker.system.usage.interface import Machine
 from kbroker.testing import drill
@@ -39,3 +39,18 @@ def test_a_service_gets_several_jobs_only_if_it_shares_no_file(
     report = drill(service=True, seed="seed.jsonl", only=only, **options)
     assert [each.result for each in report.drills] == ["ok"] * 3
     assert sorted(each.name for each in folder.glob("job-[12]")) == folders
+
+
+@pytest.mark.parametrize(("options", "is_separate"), [(OWN_FOLDER, True), (HIDDEN_FILE, False)])
+def test_a_service_is_watched_for_shared_files_even_if_the_user_sets_the_jobs(
+    folder, monkeypatch, options, is_separate
+):
+    async def run_baseline(*arguments):
+        verdict, system = await baseline_run.baseline_run(*arguments)
+        seen.append((system.seems_separate, system.options.jobs))
+        return verdict, system
+
+    seen = []
+    monkeypatch.setattr(drilled, "baseline_run", run_baseline)
+    drill(service=True, seed="seed.jsonl", only=["calm"], jobs=2, **options)
+    assert seen == [(is_separate, 2)]
