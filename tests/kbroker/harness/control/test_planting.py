@@ -87,8 +87,9 @@ def test_a_restart_warns_of_a_topic_whose_records_have_expired(tmp_path, caplog)
 
 def restart(tmp_path, *lines):
     """Start on the same data, and return the values of the topic t."""
-    seed, settings = write_seed(tmp_path, *lines), {"log.dirs": tmp_path / "data"}
-    with broker(seed=seed, settings=settings, in_process=True) as kafka:
+    # With syncs, the stop could come before an abort is complete, which then gets a second marker.
+    settings = {"log.dirs": tmp_path / "data", "kbroker.log.sync": False}
+    with broker(seed=write_seed(tmp_path, *lines), settings=settings, in_process=True) as kafka:
         return b"".join(each.value for each in kafka.records("t"))
 
 
