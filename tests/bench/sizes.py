@@ -48,7 +48,7 @@ class Sizes:
     further_starts: int = 200
     spring_starts: int = 7  # after its first
     failovers: int = 24
-    synced_bytes: int = 30_000_000  # of a run
+    synced_bytes: int = 20_000_000  # of a run
     synced_records: int = 2_000  # one at a time
     replicated_bytes: int = 100_000_000  # of a run
     replicated_warm_ups: int = 21  # at least, for Apache Kafka, which gets faster for 2 GB
