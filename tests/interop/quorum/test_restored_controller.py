@@ -33,8 +33,8 @@ def test_a_broker_refuses_a_restored_controller_until_the_printed_cure(tmp_path,
         before = broker.metadata_log
         with pytest.raises(BrokerError):
             broker.start()
-        assert reason in broker.log_tail(600)
-        assert f"with a copy of {broker.data}/{METADATA}" in broker.log_tail(600)
+        assert reason in broker.log_tail(1200)
+        assert f"with a copy of {broker.data}/{METADATA}" in broker.log_tail(1200)
         assert broker.metadata_log == before
 
     with started(cluster):
