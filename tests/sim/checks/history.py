@@ -244,6 +244,8 @@ class History:
             is_tombstone = record.value is None and self._latest.get(record.key) is record
             if record.offset < replica.start_offset or not (is_tombstone or record.is_marker):
                 continue
+            if self._committed.get(record.offset) is not record:
+                continue  # it is truncated, after an election that has lost it
             for other in others:
                 self.count("a tombstone or marker stays until every replica has it")
                 if other.is_changed:
