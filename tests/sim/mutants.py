@@ -82,8 +82,8 @@ MUTANTS = [
     Mutant(
         "a follower confirms DeleteRecords before its disk has the new log start",
         "kbroker/broker/replication/fetcher.py",
-        "if partition.log_start_offset != before[0]:",
-        "if False:",
+        "while self._note_unsaved_starts():",
+        "while False:",
         nodes=4,
         scenario="test_deleted_records_stay_deleted_after_a_power_loss",
         storm="long",

@@ -46,7 +46,7 @@ from .leader_offsets import EARLIEST, LATEST, leader_offset
 from .truncator import Truncator
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Mapping
 
     from kbroker.broker.partitions.partition import Partition
 
@@ -184,6 +184,8 @@ class Fetcher:
                 if connection is None or not connection.is_open:
                     connection = self._connection = await self._connect(timeout_s)
                     self._session_epoch = EPOCH_INITIAL  # also closes the previous session
+                while self._note_unsaved_starts():
+                    await self.truncator.save_until_done()
                 request = self._request()
                 self._is_asking = True
                 self._interrupt_at = math.inf
@@ -316,15 +318,29 @@ class Fetcher:
         if connection is not None:
             await connection.close()
 
+    def _wanted(self) -> dict[Key, Following]:
+        """Return the replicas whose offsets the next request reports."""
+        if self._session_epoch == EPOCH_INITIAL:
+            return {key: each for key, each in self._following.items() if key not in self._paused}
+        return self._changed
+
+    def _note_unsaved_starts(self) -> bool:
+        """Return True if a log start offset must be checkpointed before the next request.
+
+        The leader confirms a DeleteRecords as soon as its followers report that offset.
+        """
+        has_any = False
+        for following in self._wanted().values():
+            if following.partition.log.log_start_offset != following.saved_start_offset:
+                self.truncator.unsaved[following] = None
+                has_any = True
+        return has_any
+
     def _request(self) -> FetchRequest:
         config = self._around.config
-        if self._session_epoch == EPOCH_INITIAL:
-            wanted = {key: each for key, each in self._following.items() if key not in self._paused}
-            forgotten: Iterable[Key] = ()
-        else:
-            wanted, forgotten = self._changed, self._forgotten
+        forgotten = () if self._session_epoch == EPOCH_INITIAL else self._forgotten
         topics: dict[bytes, FetchTopic] = {}
-        for (topic_id, _), following in wanted.items():
+        for (topic_id, _), following in self._wanted().items():
             following.is_asked = True
             topic = topics.get(topic_id)
             if topic is None:
@@ -478,9 +494,6 @@ class Fetcher:
                 if self._following.get(key) is not following:
                     return False  # others may write to it now
         append_fetched(partition, records, data.high_watermark, data.log_start_offset, now_ms)
-        if partition.log_start_offset != before[0]:
-            # The leader confirms a DeleteRecords when the next request reports the new start.
-            self.truncator.unsaved[following] = None
         return before != (partition.log_start_offset, partition.log_end_offset)
 
     async def _cut(self, key: Key, following: Following, data: PartitionData) -> bool:

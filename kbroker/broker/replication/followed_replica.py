@@ -18,7 +18,16 @@ RETRY_S: Final = 0.01
 class Following:
     """One replica, for as long as it follows one leader in one epoch."""
 
-    __slots__ = ("cut", "is_asked", "is_saving", "is_verified", "partition", "pause_s", "retry_at")
+    __slots__ = (
+        "cut",
+        "is_asked",
+        "is_saving",
+        "is_verified",
+        "partition",
+        "pause_s",
+        "retry_at",
+        "saved_start_offset",
+    )
 
     def __init__(self, partition: Partition) -> None:
         self.partition = partition
@@ -27,6 +36,7 @@ class Following:
         self.is_verified = False  # known to have nothing but a prefix of this leader's log
         self.pause_s = RETRY_S
         self.retry_at = -math.inf  # on Trio's clock
+        self.saved_start_offset = partition.log_start_offset  # in the checkpoint
         self.cut: Cut | None = None  # while its log is truncated
 
     @property

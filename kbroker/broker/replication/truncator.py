@@ -154,7 +154,8 @@ class Truncator:
 
         No recovery point may lie past a truncated log's end when appends resume.
         """
-        saved = list(self.unsaved)
+        saved = {each: each.partition.log_start_offset for each in self.unsaved}
         await self._around.store.write_offset_checkpoints()
-        for following in saved:
+        for following, start_offset in saved.items():
+            following.saved_start_offset = start_offset
             self.unsaved.pop(following, None)

@@ -12,7 +12,7 @@ from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from tests.sim.simulator.cluster import simulate
 
 from .damaged import A, B, filled, replica, run, start, state, stop, until
-from .replicated import TOPIC, ask, create, produce
+from .replicated import TOPIC, ask, create, create_on, produce, reassign
 
 START = 12  # within the third segment
 
@@ -54,6 +54,35 @@ def test_records_that_retention_has_just_deleted_stay_deleted_once_that_is_confi
         assert await start_offset_after_power_loss(cluster, A, seed) == 1
 
     simulate(story)
+
+
+def test_a_new_replica_stores_a_start_offset_that_lies_within_its_first_batch():
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, [A])
+        await produce(cluster, A, b"deleted", b"kept")
+        assert (await delete(cluster, 1)).low_watermark == 1
+        await reassign(cluster, A, [A, B])
+        await until(lambda: B in state(cluster).isr)
+        assert await start_offset_after_power_loss(cluster, B) == 1
+
+    run(story)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_follower_stores_the_start_offset_of_its_own_retention_before_it_reports_it(seed):
+    async def story(cluster):
+        await cluster.ready()
+        cluster.node(A).settings["log.initial.task.delay.ms"] = "3600000"
+        await stop(cluster, A)
+        await start(cluster, A)
+        await filled(cluster, {"retention.ms": "1"})
+        await until_async(lambda: replica(cluster, B).log_start_offset, timeout_s=100)
+        assert (await delete(cluster)).low_watermark == START
+        cluster.node(B).settings["log.initial.task.delay.ms"] = "3600000"
+        assert await start_offset_after_power_loss(cluster, B, seed) >= START
+
+    run(story)
 
 
 def test_a_deletion_that_cannot_be_written_fails_and_succeeds_when_repeated():
