@@ -108,7 +108,11 @@ def assemble(
             return connect
         return authentication.secure(connect, inter_broker_listener(config))
 
-    session = Session(config.broker_session_timeout_ms, clock, lambda: controller.has_quorum)
+    session = Session(
+        config.broker_session_timeout_ms,
+        clock,
+        lambda: controller.has_quorum and not controller.is_stalled,
+    )
     registration = Registration(
         member.channel,
         config.node_id,

@@ -2,6 +2,7 @@
 
 The controller fences a silent broker no earlier than a session timeout after the last heartbeat was
 sent. It fences one that has lost its connections sooner, and that broker has lost the quorum.
+A broker whose full disk takes no more metadata does not learn that its partitions have moved.
 
 Stalls count here, since the controller does not wait for a frozen process. So does the wall clock,
 since the monotonic one stands still while the machine sleeps.
@@ -23,17 +24,17 @@ if TYPE_CHECKING:
 class Session:
     """The time for which accepted heartbeats keep this broker from being fenced."""
 
-    def __init__(self, timeout_ms: int, clock: Clock, has_quorum: Callable[[], bool]) -> None:
+    def __init__(self, timeout_ms: int, clock: Clock, follows_metadata: Callable[[], bool]) -> None:
         self._timeout_s = timeout_ms / 1000
         self._clock = clock
-        self._has_quorum = has_quorum
+        self._follows_metadata = follows_metadata
         self._has_begun = False
         self._end_s = self._end_wall_ms = self._certain_from_s = -math.inf
 
     def is_certain(self) -> bool:
         """Return False if the controller may have fenced this broker without its knowledge."""
         now_s = trio.current_time()
-        return self._certain_from_s <= now_s and self._lasts(now_s) and self._has_quorum()
+        return self._certain_from_s <= now_s and self._lasts(now_s) and self._follows_metadata()
 
     def renew(self, sent_s: float) -> None:
         """Note that a heartbeat, sent at `sent_s` of Trio's clock, has found this broker unfenced.
