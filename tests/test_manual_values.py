@@ -8,7 +8,7 @@ from http import HTTPStatus
 import pytest
 
 from kbroker.cli import COMPAT_ERROR_STATUS, ERROR_STATUS
-from kbroker.cli.run import CHECK_FAILED_STATUS
+from kbroker.cli.run import BROKER_FAILED_STATUS, CHECK_FAILED_STATUS
 from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 from kbroker.drills.faults import fault
@@ -106,6 +106,8 @@ def test_every_exit_status_is_the_one_for_its_kind_of_failure():
     for page, sentence, each in stated:
         if page == "docs/compat.md":
             expected = {0, 1, COMPAT_ERROR_STATUS}
+        elif "unexpected exception" in sentence:
+            expected = {BROKER_FAILED_STATUS}
         elif re.search(r"drill|`--check`|tests pass|after a failure", sentence):
             expected = {CHECK_FAILED_STATUS}
         elif re.search(r"times out|`--timeout`|start fails", sentence):

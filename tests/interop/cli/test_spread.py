@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from confluent_kafka import Consumer
 
+from kbroker.compat.kit.waiting import until
 from tests.interop.chance import seeded
 from tests.interop.committed import read_committed
 from tests.interop.writer import Writer
@@ -55,6 +56,7 @@ def test_spread_loses_and_duplicates_no_record_when_it_is_killed_at_random(
     kills = request.config.getoption("kills") or kills_default
     killed, run_s = 0, FIRST_RUN_S
     try:
+        until(lambda: len(writer.acked) > 10_000)
         for _ in range(TRIES * kills):
             if killed == kills:
                 break
@@ -76,7 +78,6 @@ def test_spread_loses_and_duplicates_no_record_when_it_is_killed_at_random(
     assert not writer.errors
     ours(*words, "--by-key")
     read = Counter(int(value) for _, value in read_committed(broker.bootstrap, target, WIDE, 10))
-    assert writer.sent > 10_000
     wanted = Counter(range(writer.sent))
     lost, doubled = wanted - read, read - wanted
     assert (sorted(lost)[:10], sorted(doubled)[:10]) == ([], [])

@@ -17,6 +17,7 @@ from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.definition.key import PER_BROKER, READ_ONLY
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
+from kbroker.local.syncing import UNSYNCED
 from kbroker.storage.record.batch import batches, records
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
@@ -214,8 +215,15 @@ TOPIC_CASES = (
             "log.segment.delete.delay.ms": "86400000",
         },
     ),
-    Case("flush.messages", "1", syncs, False, True),
-    Case("flush.ms", "500000", syncs, True, False, {"log.flush.scheduler.interval.ms": "1000"}),
+    Case("flush.messages", "1", syncs, False, True, UNSYNCED),
+    Case(
+        "flush.ms",
+        "500000",
+        syncs,
+        True,
+        False,
+        UNSYNCED | {"log.flush.scheduler.interval.ms": "1000"},
+    ),
     Case("index.interval.bytes", "500000", index_entries, 1, 0, SMALL_SEGMENTS),
     Case("internal.segment.bytes", "500000", segments, 1, 8),
     Case("max.decompressed.message.bytes", "400", large_compressed, "NONE", "INVALID_RECORD"),

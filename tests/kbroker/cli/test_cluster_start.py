@@ -13,7 +13,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kbroker import testing
 from kbroker.compat.kit.waiting import TIMEOUT_S, comes_to
+from kbroker.config.files.properties import load_properties
 from kbroker.system.processes import SIGKILL, send_signal
 from tests.kbroker.testing.inner import wait_until_ended
 from tests.kbroker.testing.views import LAGGING_RELEASE, views
@@ -148,7 +150,8 @@ def test_cluster_start_reports_a_killed_node_and_its_return_and_keeps_serving(
         f"Partitions without a leader: {lost}.",
         f"Broker {gone} was fenced",
     )
-    assert "became the active controller" in said
+    assert "Its last log line: " in said
+    assert said.strip().endswith((folder / f"node{gone}/log").read_text("utf-8").splitlines()[-1])
     status = cluster.ask("cluster", "status")
     assert status["controller"] not in (gone, None)
     assert (status["under_replicated"], status["unavailable"]) == (6 + lost, lost)
@@ -263,3 +266,27 @@ def test_the_variables_of_images_reach_the_command_of_run_but_not_its_nodes() ->
     assert printed == "other:1:1"
     found = json.loads(described)
     assert (found["topics"], found["partitions"], found["brokers"][0]["rack"]) == (1, 1, None)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fixture", [testing.broker, testing.cluster])
+def test_a_fixture_does_not_sync_and_keeps_kafkas_minimum(fixture):
+    with fixture() as kafka:
+        said = run(
+            "configs", "describe", "--all", "--broker=1", "--json", f"--bootstrap={kafka.bootstrap}"
+        )
+    values = {each["name"]: each["value"] for each in json.loads(said.stdout)}
+    assert (values["kbroker.log.sync"], values["min.insync.replicas"]) == ("false", "1")
+
+
+@pytest.mark.slow
+def test_a_new_kept_cluster_syncs_and_needs_two_replicas_also_after_a_restart(launch, folder):
+    for _ in range(2):
+        launcher = launch("--topic=t")
+        launcher.wait_told("syncing acks=all writes")
+        configs = launcher.ask("configs", "describe", "--all", "--topic=t")
+        assert {each["name"]: each["value"] for each in configs}["min.insync.replicas"] == "2"
+        assert launcher.end()[0] == 0
+        assert (
+            load_properties(str(folder / "node1/server.properties"))["min.insync.replicas"] == "2"
+        )

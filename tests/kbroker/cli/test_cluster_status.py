@@ -97,6 +97,7 @@ def test_status_shows_a_partition_under_min_isr_after_a_follower_is_killed() -> 
             await in_sync(cluster, leader, NODES - 1)
             for _ in range(5):
                 await produce(cluster, leader, b"b", acks=1)
+            await trio.sleep(1)  # for the follower to sync them
             shape, text = await status(client)
             assert (shape["under_replicated"], shape["under_min_isr"]) == (1, 1)
             (partition,) = shape["shown_partitions"]

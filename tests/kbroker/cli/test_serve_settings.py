@@ -193,3 +193,28 @@ def test_an_invalid_setting_stops_serve_with_an_error_message(
     out, errors = served(tmp_path, words, variables)
     assert out == ""
     assert errors.splitlines()[-1] == f"kbroker: {sentence}"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("words", "variables", "line"),
+    [
+        ([], {}, "syncing acks=all writes"),
+        (["--no-sync"], {}, "not syncing"),
+        (["--no-sync", "--set=num.partitions=2"], {}, "not syncing"),
+        ([], {"KAFKA_KBROKER_LOG_SYNC": "false"}, "not syncing"),
+        (["--set=log.flush.interval.messages=1000"], {}, "syncing only by"),
+        (["--no-sync", "--set=log.flush.interval.messages=1"], {}, "syncing each write"),
+    ],
+)
+def test_a_start_with_kept_data_says_in_one_line_whether_it_syncs(tmp_path, words, variables, line):
+    _, errors = served(tmp_path, [f"--data={tmp_path / 'data'}", *words], variables)
+    (said,) = (each for each in errors.splitlines() if " syncing " in each)
+    assert said.partition("kbroker: ")[2].startswith(line)
+
+
+@pytest.mark.slow
+def test_a_start_with_temporary_data_promises_no_syncs(tmp_path):
+    _, errors = served(tmp_path, [], {})
+    assert "the data is temporary" in errors
+    assert "syncing" not in errors

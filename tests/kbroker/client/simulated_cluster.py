@@ -40,7 +40,9 @@ async def cluster_of(
     *topics: TopicSpec, settings: Mapping[str, str] | None = None
 ) -> AsyncIterator[tuple[Cluster, Links]]:
     machine = Machine()
-    keys = {"listeners": f"PLAINTEXT://{ADDRESS[0]}:{ADDRESS[1]}", **(settings or {})}
+    # Without syncs, a transaction's records can be read as soon as it is committed.
+    keys = {"listeners": f"PLAINTEXT://{ADDRESS[0]}:{ADDRESS[1]}", "kbroker.log.sync": "false"}
+    keys |= settings or {}
     async with machine.broker(*topics, settings=keys):
         links = Links(machine)
         async with connect([ADDRESS], links.connect) as cluster:

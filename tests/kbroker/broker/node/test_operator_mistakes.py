@@ -3,14 +3,13 @@
 import pytest
 import trio
 
-from kbroker.broker.metadata_log.format import InitialVoters
 from kbroker.broker.node.channels.peers import Peers
 from kbroker.client.admin import cluster_state, topics
-from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse, Listener
 from tests.sim.simulator.cluster import DATA, simulate
 
+from .dynamic_quorum import BROKER, SPARE, VOTER, directory, dynamic, format_dynamic
 from .replicated import (
     CONTROLLER,
     TOPIC,
@@ -163,30 +162,6 @@ def test_a_replaced_second_disk_formats_itself_if_other_brokers_have_its_replica
 
 
 # A dynamic quorum: node 1 is a broker, 2 the only voter, and 3 a controller that does not vote.
-
-BROKER, VOTER, SPARE = 1, 2, 3
-
-
-def dynamic(node_id):
-    quorum = {"controller.quorum.bootstrap.servers": f"node{VOTER}:9093"}
-    if node_id == BROKER:
-        return {"process.roles": "broker", **quorum}
-    return {
-        "process.roles": "controller",
-        "listeners": f"CONTROLLER://node{node_id}:9093",
-        **quorum,
-    }
-
-
-def directory(node_id):
-    return b"directory of %3d" % node_id
-
-
-def format_dynamic(node, directory_id=None):
-    directory_id = directory_id or directory(node.id)
-    key = ReplicaKey(node.id, directory_id)
-    voter = Voter(key, (("CONTROLLER", Endpoint(node.name, 9093)),))
-    node.format(InitialVoters(VoterSet({VOTER: voter} if node.id == VOTER else {}), directory_id))
 
 
 @pytest.mark.parametrize("restarts_broker", [False, True])

@@ -8,6 +8,7 @@ import trio
 from kbroker.broker.node.errors import BrokerStopped
 from tests.sim.simulator.cluster import DATA, simulate
 
+from .dynamic_quorum import dynamic, format_dynamic
 from .replicated import (
     TOPIC,
     create,
@@ -21,7 +22,6 @@ from .replicated import (
     values_of,
 )
 from .several import brokers_of, settings, start
-from .test_operator_mistakes import dynamic, format_dynamic
 
 BROKER, CONTROLLER = 1, 2
 METADATA = f"{DATA}/__cluster_metadata-0"

@@ -57,7 +57,7 @@ consumer.close()
 def test_clients_are_served_although_the_checker_raises(broken, failures, sentence, has_note):
     command = [sys.executable, "-c", PROGRAM.format(broken), CLIENT]
     done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S)
-    assert (done.returncode, done.stdout) == (0, "[b'a', b'b']\n2\n"), done.stderr
+    assert (done.returncode, done.stdout) == (70, "[b'a', b'b']\n2\n"), done.stderr
     assert done.stderr.count("The checker has failed") == failures, done.stderr
     assert sentence in done.stderr.partition("Not checked: ")[2]
     assert ("risky-setting: Records" in done.stderr) == has_note
