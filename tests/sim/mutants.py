@@ -586,7 +586,7 @@ OF_DIRECTED_TESTS = [
         "kbroker/local/cluster/files.py",
         '_SAFE_MINIMUM: Final = {"min.insync.replicas": "2"}',
         '_SAFE_MINIMUM: Final = {"min.insync.replicas": "1"}',
-        scenario="tests/kbroker/cli/test_syncing.py",
+        scenario="tests/kbroker/cli/test_cluster_start.py",
     ),
     Mutant(
         "each partition that joins a transaction resets its start time",
