@@ -264,6 +264,7 @@ async def test_spread_copies_batches_that_compaction_has_thinned_out(
             written = await read_all(cluster, "orders")
             assert 8 < len(written) < 16
             await run(cluster, SpreadPlan("orders", "wide"), partitions=1)
+            await pass_time(1)  # the markers of the last commit are written after its response
             assert contents(await read_all(cluster, "wide")) == contents(written)
 
 
