@@ -93,7 +93,15 @@ async def read_all(
 ) -> list[ConsumedRecord]:
     found = await cluster.topic(topic)
     partitions = [(topic, partition.index) for partition in found.partitions]
-    ends = await offsets_for(cluster, dict.fromkeys(partitions, END), isolation)
+    wanted = dict.fromkeys(partitions, END)
+    written = await offsets_for(cluster, wanted, Isolation.READ_UNCOMMITTED)
+    # Markers are written after the response to EndTxn. A transaction left open ends the wait.
+    for _ in range(100):
+        ends = await offsets_for(cluster, wanted, isolation)
+        if all(ends[where] >= end for where, end in written.items()):
+            break
+        await trio.sleep(0.01)
+        await trio.testing.wait_all_threads_completed()
     reader = Reader(
         cluster, await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING)), isolation
     )
@@ -264,7 +272,6 @@ async def test_spread_copies_batches_that_compaction_has_thinned_out(
             written = await read_all(cluster, "orders")
             assert 8 < len(written) < 16
             await run(cluster, SpreadPlan("orders", "wide"), partitions=1)
-            await pass_time(1)  # the markers of the last commit are written after its response
             assert contents(await read_all(cluster, "wide")) == contents(written)
 
 
