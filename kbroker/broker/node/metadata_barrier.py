@@ -35,6 +35,7 @@ class MetadataBarrier:
         if self._controller.has_quorum:
             with trio.move_on_after(CATCH_UP_S), suppress(RequestError):
                 committed_end = await self._high_watermark()
+                # A poll is enough, since CATCH_UP_S bounds it.
                 while self._controller.applied_offset < committed_end - 1:  # noqa: ASYNC110
                     await trio.sleep(POLL_S)
                 return committed_end > 0  # a new controller does not know it at first

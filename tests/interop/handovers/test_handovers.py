@@ -97,7 +97,7 @@ def move(cluster: list[Node], workers: Workers, rng: random.Random, last_s: floa
             moves.move_leaders()
         else:
             moves.restart_a_node()
-        time.sleep(rng.uniform(0, 2))
+        time.sleep(rng.uniform(0, 2))  # vary the point at which the next move comes
         if rng.random() < 0.5:  # otherwise the next move meets clients that are still searching
             workers.go_on()
         if time.monotonic() >= ends_s:

@@ -193,7 +193,7 @@ async def test_a_coordinate_may_lack_its_leading_zero_or_have_a_sign_byte(tmp_pa
         assert await is_accepted(rig, tmp_path, signed_with(content, key, "ES256"))
 
 
-async def test_of_two_keys_with_one_id_and_algorithm_only_the_first_verifies(tmp_path, caplog):
+async def test_a_jwks_key_with_an_earlier_keys_id_and_algorithm_is_ignored(tmp_path, caplog):
     public = jwt.algorithms.RSAAlgorithm.to_jwk(rsa_key(2048).public_key(), as_dict=True)
     async with with_jwks_file(tmp_path) as (rig, publish, content):
         publish(entry("first"), entry("second", kid="first"), public | {"kid": "first"})
