@@ -27,7 +27,7 @@ from kbroker.common.inputs import UserError, address_text, parse_address
 from kbroker.config.checks.roles import BROKER
 from kbroker.local.cluster.layout import HOST, listener, with_default_listener
 from kbroker.local.data_directories import check_broker_directory
-from kbroker.local.interpreter import NODE_VARIABLE
+from kbroker.local.interpreter import NODE_VARIABLE, TEMPORARY_VARIABLE
 from kbroker.local.preparation import broker_process
 from kbroker.local.settings import broker_settings
 from kbroker.local.stop_signals import receiving_stop_signals
@@ -236,7 +236,18 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
         from kbroker.local.variables.wurstmeister import topics_from
 
         topics += topics_from(os.environ)
-    return replace(settings, topics=topics, reserve_bytes=RESERVE_BYTES)
+    is_disposable = _is_in_temporary_cluster(settings)
+    return replace(
+        settings, topics=topics, reserve_bytes=RESERVE_BYTES, is_disposable=is_disposable
+    )
+
+
+def _is_in_temporary_cluster(settings: BrokerSettings) -> bool:
+    """Return True if the launcher of a cluster deletes every directory of this node."""
+    config, cluster = settings.config, os.environ.get(TEMPORARY_VARIABLE)
+    if not cluster or not config.log_dirs or config.metadata_log_dir:
+        return False
+    return all(each.startswith(f"{cluster}/") for each in config.log_dirs)
 
 
 async def _serve(
@@ -281,7 +292,9 @@ async def _stop_with(parent: Parent) -> None:
 def _log_syncing(settings: BrokerSettings) -> None:
     config = settings.config
     if BROKER in config.process_roles:
-        is_temporary = has_temporary_logs(config.static, settings.data_dir)
+        is_temporary = settings.is_disposable or has_temporary_logs(
+            config.static, settings.data_dir
+        )
         logging.getLogger("kbroker").info(sync_sentence(config.text, is_temporary=is_temporary))
 
 

@@ -13,19 +13,21 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.failures import Failure, Failures, current_listener
 
+from .interpreter import TEMPORARY_VARIABLE
+
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
 FAILURES_FILE: Final = "failures"  # in the cluster's directory
-FAILURES_VARIABLE: Final = "KBROKER_INTERNAL_FAILURES"  # has the path of the file
 
 log = logging.getLogger("kbroker.unexpected")
 
 
 def saving_failures() -> AbstractContextManager[object]:
-    """Append the failures of the block to the file, if the environment names one."""
-    path = os.environ.get(FAILURES_VARIABLE)
-    return Failures(partial(_append, path)).collecting() if path else nullcontext()
+    """Append the failures of the block to the file, if this node's cluster is temporary."""
+    if directory := os.environ.get(TEMPORARY_VARIABLE):
+        return Failures(partial(_append, f"{directory}/{FAILURES_FILE}")).collecting()
+    return nullcontext()
 
 
 def report_saved_failures(path: str) -> None:

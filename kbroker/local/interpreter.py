@@ -10,6 +10,7 @@ IS_ARCHIVE: Final[bool] = getattr(sys, "frozen", False)
 MODULE_OPTION: Final = "--internal-module"
 # Where the system has no forks, these tell a command that kbroker itself has started it.
 NODE_VARIABLE: Final = "KBROKER_INTERNAL_NODE"
+TEMPORARY_VARIABLE: Final = "KBROKER_INTERNAL_TEMPORARY"  # has a temporary cluster's directory
 DETACHED_VARIABLE: Final = "KBROKER_INTERNAL_DETACHED"  # has the directory of its log
 
 

@@ -28,7 +28,7 @@ async def serving(settings: BrokerSettings, place: NodePlace | None) -> AsyncIte
     """Serve clients during the block. Raises UserError, and what `Broker` raises."""
     if place is not None:
         address = HubAddress(*place.hub)
-        async with cluster_node(address, settings, is_temporary=True) as agent:
+        async with cluster_node(address, settings) as agent:
             yield Started(*agent.addresses[0], address)
         return
     with closing(HubPort()) as port:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.unknown_keys import without_mistakes
@@ -36,4 +37,5 @@ def settings_of(
         keys = with_test_defaults(with_default_listener(settings, 0))
         return broker_settings(keys, None, topics)
     keys = with_test_defaults({**UNSYNCED, **settings, **place.keys})
-    return broker_settings(keys, None, topics, cluster_id=place.cluster_id)
+    node_settings = broker_settings(keys, None, topics, cluster_id=place.cluster_id)
+    return replace(node_settings, is_disposable=True)

@@ -99,7 +99,7 @@ class Broker:
         self._settings = settings
         self._config = config
         self._clock = clock or SystemClock()
-        self._disk = disk or OsDisk(is_temporary=is_all_temporary(config, settings.data_dir))
+        self._disk = disk or OsDisk(is_temporary=is_all_temporary(settings))
         self._network = network or socket_network(config)
         self._on_assembled = on_assembled
         self._is_abandoned = False

@@ -20,3 +20,4 @@ class BrokerSettings:
     topics: tuple[TopicSpec, ...] = ()
     is_secure: bool = False  # started with --secure
     reserve_bytes: int = 0  # held back in each log directory, unless the data is temporary
+    is_disposable: bool = False  # the caller deletes the configured directories at the end

@@ -118,7 +118,7 @@ async def single_broker(hub: Hub, settings: BrokerSettings, seed: Seed) -> Async
     async def call_hub(name: str, arguments: Fields) -> Any:
         return await _serve_call(hub, agent.handle, name, arguments)
 
-    agent: Agent = Agent(settings, call_hub, is_temporary=False)
+    agent: Agent = Agent(settings, call_hub)
     hub.connect_other = agent.connect_to_broker
     async with agent.running():
         # The broker has created these itself; the hub does so after a reset.
@@ -130,9 +130,7 @@ async def single_broker(hub: Hub, settings: BrokerSettings, seed: Seed) -> Async
 
 
 @asynccontextmanager
-async def cluster_node(
-    address: HubAddress, settings: BrokerSettings, *, is_temporary: bool
-) -> AsyncIterator[Agent]:
+async def cluster_node(address: HubAddress, settings: BrokerSettings) -> AsyncIterator[Agent]:
     """Run a cluster node, controlled by the `Hub` at `address`. Raises what `Broker` raises."""
     try:
         stream = await trio.open_tcp_stream(HOST, address.port)
@@ -141,7 +139,7 @@ async def cluster_node(
     async with stream, plain_nursery() as nursery:
         await stream.send_all(address.secret.encode())
         link = Link(stream)
-        agent = Agent(settings, link.call, is_temporary=is_temporary)
+        agent = Agent(settings, link.call)
         nursery.start_soon(_serve_hub, link, agent, stream)
         async with agent.running():
             yield agent

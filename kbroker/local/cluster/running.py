@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import random
 import signal
 from contextlib import AbstractAsyncContextManager, nullcontext
@@ -12,7 +13,8 @@ import trio
 
 from kbroker.broker.node.broker import leaves
 from kbroker.common.inputs import address_text
-from kbroker.local.failure_file import FAILURES_FILE, FAILURES_VARIABLE, report_saved_failures
+from kbroker.local.failure_file import FAILURES_FILE, report_saved_failures
+from kbroker.local.interpreter import TEMPORARY_VARIABLE
 from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.local.syncing import UNSYNCED
 from kbroker.local.temporary import make_temporary_directory
@@ -67,7 +69,7 @@ def run_cluster(
     if (path := directory) is None:
         temporary = make_temporary_directory()
         path, settings = temporary.path, {**UNSYNCED, **settings}
-        variables = {**(variables or {}), FAILURES_VARIABLE: f"{path}/{FAILURES_FILE}"}
+        variables = {**(variables or {}), TEMPORARY_VARIABLE: os.path.abspath(path)}
     try:
         cluster_id = cluster_id_of(path, node_ids(ports)) or new_cluster_id
         cluster_id = cluster_id or uuid_text(random_uuid(random.SystemRandom()))

@@ -20,7 +20,7 @@ from kbroker.system.processes import SIGKILL, send_signal
 from tests.kbroker.testing.inner import wait_until_ended
 from tests.kbroker.testing.views import LAGGING_RELEASE, views
 from tests.kit.processes import printing, processes
-from tests.kit.signals import python_pid, send
+from tests.kit.signals import needs_posix, python_pid, send
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -290,3 +290,27 @@ def test_a_new_kept_cluster_syncs_and_needs_two_replicas_also_after_a_restart(la
         assert (
             load_properties(str(folder / "node1/server.properties"))["min.insync.replicas"] == "2"
         )
+
+
+_NOTING_SYNCS = """
+import runpy, sys
+from kbroker.system import files
+files.sync = lambda fd, path=sys.argv.pop(1): open(path, "w").close()
+runpy.run_module("kbroker", run_name="__main__")
+"""
+
+
+@pytest.mark.slow
+@needs_posix("forks, which inherit the replaced function")
+@pytest.mark.parametrize("is_kept", [False, True])
+def test_the_nodes_of_a_cluster_sync_only_if_its_data_is_kept(tmp_path, is_kept):
+    noted, data = tmp_path / "synced", [f"--data={tmp_path / 'kept'}"] * is_kept
+    command = [sys.executable, "-c", _NOTING_SYNCS, noted, "cluster", "start", "--port=0", *data]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as launcher:
+        try:
+            bootstrap = launcher.stdout.readline().removeprefix("ready: ").strip()
+            noted.unlink(missing_ok=True)  # the launcher has written the configurations
+            assert run("topics", "create", "t", f"--bootstrap={bootstrap}").returncode == 0
+        finally:
+            launcher.terminate()
+    assert noted.exists() == is_kept

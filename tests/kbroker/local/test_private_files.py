@@ -104,7 +104,7 @@ def test_the_control_file_is_ignored_unless_it_is_private_and_its_process_is_ali
     tmp_path, monkeypatch, caplog, fault
 ):
     path = tmp_path / "hub"
-    path.write_text(json.dumps([1234, "sesame", False]), "utf-8")
+    path.write_text(json.dumps([1234, "sesame"]), "utf-8")
     path.chmod(0o644 if fault == "mode" else 0o600)
     if fault != "ended":
         monkeypatch.setattr("kbroker.cli.shared.hosting.hub_file.locking_process", lambda fd: 7)
@@ -115,7 +115,7 @@ def test_the_control_file_is_ignored_unless_it_is_private_and_its_process_is_ali
     elif fault == "pipe":
         path.unlink()
         os.mkfifo(path, 0o600)
-    assert read_hub_file(str(path)) == (None if fault else ((1234, "sesame"), False))
+    assert read_hub_file(str(path)) == (None if fault else (1234, "sesame"))
     assert ("kbroker.control.file is ignored" in caplog.text) == (fault not in (None, "ended"))
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from kbroker.broker.node.errors import StartupError
 
 if TYPE_CHECKING:
+    from kbroker.broker.node.settings import BrokerSettings
     from kbroker.config import BrokerConfig
 
 
@@ -18,9 +19,11 @@ class LogPaths(NamedTuple):
     metadata: str
 
 
-def is_all_temporary(config: BrokerConfig, default: str | None) -> bool:
-    """Return True if no directory is given for any of the node's data."""
-    return default is None and not _has_log_dirs(config) and not config.metadata_log_dir
+def is_all_temporary(settings: BrokerSettings) -> bool:
+    """Return True if all of the node's data is deleted at the end, so that none need be synced."""
+    config = settings.config
+    is_named = settings.data_dir is not None or _has_log_dirs(config) or config.metadata_log_dir
+    return settings.is_disposable or not is_named
 
 
 def log_paths(config: BrokerConfig, default: str | None) -> LogPaths | None:

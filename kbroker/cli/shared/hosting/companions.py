@@ -168,9 +168,8 @@ class Companions:
 
             from .hub_file import read_hub_file
 
-            if (hub := read_hub_file(hub_file)) is not None:
-                address, is_temporary = hub
-                return cluster_node(address, settings, is_temporary=is_temporary)
+            if (address := read_hub_file(hub_file)) is not None:
+                return cluster_node(address, settings)
         return _plain_broker(settings)
 
     def run_cluster(

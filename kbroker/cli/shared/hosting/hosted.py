@@ -281,7 +281,7 @@ class Hosted:
             services = self._bind_services(stack, settings, _secure_key(settings))
             metrics = self._bind_metrics(stack)
             port = stack.enter_context(closing(HubPort()))
-            path = write_hub_file(stack, port.address, options.get("directory") is None)
+            path = write_hub_file(stack, port.address)
             keys = {**settings, HUB_FILE_KEY: path}
             return run_cluster(
                 ports, keys, with_services, serve=serve_node, around=with_hub, **options

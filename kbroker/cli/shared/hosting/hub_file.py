@@ -25,7 +25,7 @@ HUB_FILE_KEY: Final = "kbroker.control.file"
 log = logging.getLogger("kbroker.control")
 
 
-def write_hub_file(stack: ExitStack, address: HubAddress, is_temporary: bool) -> str:
+def write_hub_file(stack: ExitStack, address: HubAddress) -> str:
     """Create the file for as long as `stack` is open, and return its path. Raises UserError."""
     temporary, launcher = make_temporary_directory(), os.getpid()
     directory = temporary.path
@@ -37,7 +37,7 @@ def write_hub_file(stack: ExitStack, address: HubAddress, is_temporary: bool) ->
 
     path = f"{directory}/hub"
     try:
-        write_private(path, json.dumps([*address, is_temporary]).encode())
+        write_private(path, json.dumps(address).encode())
         descriptor = open_descriptor(path, os.O_RDWR)
         stack.callback(os.close, descriptor)
         lock_for_process(descriptor)
@@ -46,8 +46,8 @@ def write_hub_file(stack: ExitStack, address: HubAddress, is_temporary: bool) ->
     return path
 
 
-def read_hub_file(path: str) -> tuple[HubAddress, bool] | None:
-    """Return the hub's address and whether the cluster is temporary, or None without a hub.
+def read_hub_file(path: str) -> HubAddress | None:
+    """Return the hub's address, or None without a hub.
 
     Raises UserError if the user's own file is not a hub file.
     """
@@ -55,10 +55,10 @@ def read_hub_file(path: str) -> tuple[HubAddress, bool] | None:
         with open_private(path) as file:
             if is_shared(os.path.dirname(path) or "."):
                 raise NotPrivate(f"Other users can replace {path}.")
-            port, secret, is_temporary = json.load(file)
+            port, secret = json.load(file)
             if locking_process(file.fileno()) is None:
                 return None  # the command was killed, and anybody may have its port now
-            return HubAddress(port, secret), is_temporary
+            return HubAddress(port, secret)
     except FileNotFoundError:
         return None
     except (NotPrivate, OSError) as error:

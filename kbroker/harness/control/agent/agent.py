@@ -114,14 +114,10 @@ class Agent(Calls):
         settings: BrokerSettings,
         call_hub: Call,
         *,
-        is_temporary: bool,
         network: Network | None = None,
         clock: Clock | None = None,
     ) -> None:
-        """Create the agent without starting the broker.
-
-        Pass `is_temporary` if the data will be deleted even though the settings name a directory.
-        """
+        """Create the agent without starting the broker."""
         self.addresses: list[tuple[str, int]] = []
         self._settings = settings
         self._node_id = settings.config.node_id
@@ -130,8 +126,7 @@ class Agent(Calls):
         self._failures = Failures(
             lambda failure: self._notify(HubCalls.failed, **failure._asdict())
         )
-        is_temporary = is_temporary or is_all_temporary(settings.config, settings.data_dir)
-        self._disk = self._disk_class(is_temporary=is_temporary)
+        self._disk = self._disk_class(is_temporary=is_all_temporary(settings))
         self._network = ControlledNetwork(network or socket_network(settings.config))
         self._clock = clock
         self._tap = Tap(self._network, call_hub)

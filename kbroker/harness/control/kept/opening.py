@@ -63,7 +63,7 @@ async def opened(hub: Hub, manifest: Manifest, directory: str) -> AsyncIterator[
             return await getattr(NodeServer(hub, agent.handle), name)(**arguments)
 
         settings = _settings(manifest, node, directory)
-        agent: Agent = _Agent(settings, call_hub, is_temporary=True, network=network, clock=clock)
+        agent: Agent = _Agent(settings, call_hub, network=network, clock=clock)
         async with agent.running():
             task_status.started()
             await trio.sleep_forever()
@@ -95,7 +95,7 @@ def _settings(manifest: Manifest, node: KeptNode, directory: str) -> BrokerSetti
     log_dirs = ",".join(f"{directory}/{node.id}/{each}" for each in node.log_dirs)
     metadata = {"metadata.log.dir": f"{directory}/{node.id}/{node.metadata_dir}"}
     keys = node.keys | _KEYS | node_keys(node.id, ports, log_dirs) | metadata
-    return BrokerSettings(BrokerConfig(keys))
+    return BrokerSettings(BrokerConfig(keys), is_disposable=True)
 
 
 class _EarlierClock:
