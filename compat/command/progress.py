@@ -7,6 +7,7 @@ import time
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from kbroker.cli.shared.streams.terminal import can_redraw, console
 from kbroker.compat.reports.results import Outcome
 
 if TYPE_CHECKING:
@@ -39,11 +40,10 @@ class Progress:
 
 @contextmanager
 def progress() -> Iterator[Progress]:
-    if not sys.stderr.isatty():
+    if not can_redraw(stderr=True):
         yield Progress(_Lines().draw)
         return
     from rich import progress as bars
-    from rich.console import Console
     from rich.table import Column
 
     rest = Column(ratio=1, no_wrap=True)
@@ -51,7 +51,7 @@ def progress() -> Iterator[Progress]:
         *(bars.BarColumn(10), bars.MofNCompleteColumn(), bars.TimeElapsedColumn()),
         bars.TextColumn("{task.description}", markup=False, table_column=rest),
     )
-    with bars.Progress(*columns, console=Console(stderr=True), transient=True, expand=True) as bar:
+    with bars.Progress(*columns, console=console(stderr=True), transient=True, expand=True) as bar:
         task = bar.add_task("", total=None)
 
         def draw(done: int, total: int, text: str) -> None:

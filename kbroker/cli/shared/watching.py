@@ -19,6 +19,7 @@ from .streams.output import (
     rich_table,
     table_lines,
 )
+from .streams.terminal import can_redraw, console
 from .times import now_ms, time_text
 
 if TYPE_CHECKING:
@@ -77,25 +78,27 @@ def print_sections(sections: Sequence[Section]) -> None:
 
 
 async def watch(look: Callable[[], Awaitable[Report]], every_s: float, *, as_json: bool) -> None:
-    """Show reports repeatedly: in place on a terminal, otherwise one after another."""
+    """Show reports repeatedly: in place if the terminal can, otherwise one after another."""
     if as_json:
         while True:
             report = await look()
             print(json_line({"time": time_text(now_ms()), "report": report.shape}), flush=True)
             await trio.sleep(every_s)
-    elif not is_terminal():
+    elif not can_redraw():
         while True:
             report = await look()
             lines = [time_text(now_ms())]
             for section in report.sections:
                 lines += [section.title] if section.title is not None else []
                 lines += table_lines(section.columns, section.rows) if section.rows else []
-            print("\n".join(lines), end="\n\n", flush=True)
+            print(
+                "\n".join(map(printable, lines) if is_terminal() else lines), end="\n\n", flush=True
+            )
             await trio.sleep(every_s)
     else:
         from rich.live import Live
 
-        with Live(auto_refresh=False) as live:
+        with Live(console=console(), auto_refresh=False) as live:
             while True:
                 report = await look()
                 live.update(_picture(report.sections, every_s), refresh=True)

@@ -6,6 +6,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.streams.output import is_terminal, printable
+from kbroker.cli.shared.streams.terminal import console
 from kbroker.cli.shared.times import time_text
 
 from .record_json import record_line
@@ -106,11 +107,10 @@ class RecordOutput:
         return columns
 
     def _draw(self, records: Sequence[ConsumedRecord]) -> None:
-        from rich.console import Console
         from rich.text import Text
 
         if self._console is None:
-            self._console = Console(highlight=False)
+            self._console = console()
         columns = self._columns(records)
         for index in range(len(records)):
             parts: list[tuple[str, str]] = []

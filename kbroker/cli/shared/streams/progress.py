@@ -7,6 +7,9 @@ import time
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from .output import printable
+from .terminal import can_redraw, console
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -22,7 +25,7 @@ class Meter:
 
     def __init__(self, what: str, total: int | None, is_shown: bool) -> None:
         """Create a meter. `total` is the final value of `done`, or None if it is unknown."""
-        self._what = what
+        self._what = printable(what)
         self.total = total
         self._began_at = time.monotonic()
         self._due_at = time.monotonic() + DELAY_S if is_shown else None
@@ -46,26 +49,17 @@ class Meter:
         progress.refresh()
 
     def _draw(self) -> tuple[Progress, TaskID]:
-        from rich.console import Console
-        from rich.progress import (
-            BarColumn,
-            Progress,
-            TextColumn,
-            TimeElapsedColumn,
-            TimeRemainingColumn,
-        )
+        from rich.progress import BarColumn, Progress, TimeElapsedColumn, TimeRemainingColumn
 
-        columns = [
-            TextColumn(self._what),
-            *((BarColumn(),) if self.total is not None else ()),
-            *((TextColumn("{task.percentage:>3.0f} %"),) if self.total is not None else ()),
-            TextColumn("{task.fields[records]}"),
-            TextColumn("{task.fields[size]}"),
-            TextColumn("{task.fields[rate]}"),
+        progress = Progress(
+            "{task.description}",
+            *((BarColumn(), "{task.percentage:>3.0f} %") if self.total is not None else ()),
+            *("{task.fields[records]}", "{task.fields[size]}", "{task.fields[rate]}"),
             TimeElapsedColumn(),
-            *((TimeRemainingColumn(), TextColumn("left")) if self.total is not None else ()),
-        ]
-        progress = Progress(*columns, console=Console(stderr=True), auto_refresh=False)
+            *((TimeRemainingColumn(), "left") if self.total is not None else ()),
+            console=console(stderr=True),
+            auto_refresh=False,
+        )
         task = progress.add_task(self._what, total=self.total, records="", size="", rate="")
         progress.start()
         return progress, task
@@ -92,22 +86,23 @@ class Steps:
         self._progress: Progress | None = None
         self._live: Live | None = None
         self._remark = ""
-        if sys.stderr.isatty():
+        if can_redraw(stderr=True):
             from rich.progress import BarColumn, Progress, TimeElapsedColumn
 
-            self._progress = Progress(BarColumn(20), "{task.description}", TimeElapsedColumn())
+            columns = BarColumn(20), "{task.description}", TimeElapsedColumn()
+            self._progress = Progress(*columns, console=console(stderr=True))
             self._task = self._progress.add_task(what, total=None)
             self._draw(self._progress)
 
     def _draw(self, bar: Progress) -> None:
-        from rich.console import Console, Group
+        from rich.console import Group
         from rich.live import Live
         from rich.text import Text
 
         # A restarted Live would remember its height, and erase lines that were printed meanwhile.
         self._live = Live(
             get_renderable=lambda: Group(bar, Text(self._remark)) if self._remark else bar,
-            console=Console(stderr=True),
+            console=bar.console,
             transient=True,
             redirect_stdout=False,
             refresh_per_second=2,
