@@ -6,6 +6,7 @@ import os
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.config.files.properties import load_properties
+from kbroker.local.cluster.layout import of_release
 from kbroker.local.variables.environment import read_environment
 
 from .defaults import image_defaults
@@ -33,9 +34,10 @@ def settings_of(
     of_file = {} if file is None else load_properties(file)
     of_variables = read_environment(os.environ, of_file | dict(overrides)).settings
     if file is not None and is_stock:
-        of_file = stock_keys(file, of_variables, overrides) if is_chosen else edits(file)
+        stock = stock_keys(file, of_variables, overrides) if is_chosen else {}
+        of_file = of_release(stock, {**of_file, **of_variables, **overrides}) | edits(file)
     keys = {**of_file, **of_variables, **overrides}
-    defaults = image_defaults(keys)
+    defaults = of_release(image_defaults(keys), keys)
     options = [] if file is None or is_stock else [f"--config={file}"]
     stock = {key: text for key, text in of_file.items() if is_stock and key not in of_variables}
     options += [f"--set={key}={text}" for key, text in {**stock, **overrides, **defaults}.items()]

@@ -151,15 +151,11 @@ def of_release(defaults: Mapping[str, str], settings: Mapping[str, str]) -> dict
     """
     if name := settings.get("kbroker.release"):
         # Imported here, so that a start without a release does not pay for it.
-        from kbroker.common.releases.release import UnknownRelease, find_release
+        from kbroker.common.releases.release import NEWEST, UnknownRelease, find_release
 
         with suppress(UnknownRelease):  # BrokerConfig reports it
-            known = find_release(name.strip()).keys("BROKER")
-            return {
-                key: text
-                for key, text in defaults.items()
-                if key in known or key.startswith("kbroker.")
-            }
+            later = {*NEWEST.keys("BROKER")} - {*find_release(name.strip()).keys("BROKER")}
+            return {key: text for key, text in defaults.items() if key not in later}
     return dict(defaults)
 
 

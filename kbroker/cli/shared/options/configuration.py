@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from kbroker.common.inputs import UserError, parse_address
 from kbroker.config import ConfigError
 from kbroker.config.files.properties import load_properties, warn_of_quotes
-from kbroker.local.cluster.layout import is_of_one_node
+from kbroker.local.cluster.layout import is_of_one_node, of_release
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.variables.environment import read_environment
 
@@ -53,7 +53,8 @@ def configured_keys(arguments: argparse.Namespace) -> tuple[dict[str, str], Envi
     try:
         environment = read_environment(os.environ, of_file | options)
         _tell_of(environment)
-        keys = of_file | environment.settings | options
+        given = of_file | environment.settings | options
+        keys = dict(given)
         if "listeners" in environment.settings:
             from kbroker.local.variables.single_node import single_node_defaults
 
@@ -67,7 +68,8 @@ def configured_keys(arguments: argparse.Namespace) -> tuple[dict[str, str], Envi
             keys = with_bitnami(keys, os.environ, host)
     except ConfigError as error:
         raise UserError(str(error)) from error
-    return keys, environment
+    release = {} if arguments.release is None else {"kbroker.release": arguments.release}
+    return of_release(keys, keys | release) | {key: keys[key] for key in given}, environment
 
 
 def _tell_of(environment: Environment) -> None:

@@ -17,6 +17,9 @@ from kbroker.config.parsers.authorizer import (
 )
 from kbroker.config.parsers.listeners import client_listeners, controller_listeners
 from kbroker.config.parsers.topic_spec import TopicSpec
+from kbroker.config.unknown_keys import notice
+from kbroker.container.start import stock_files
+from kbroker.container.start.settings import settings_of
 from kbroker.local.variables import bitnami, image_secrets
 from kbroker.local.variables.environment import read_environment
 from kbroker.local.variables.wurstmeister import topics_from
@@ -344,6 +347,28 @@ def test_bitnamis_stores_are_found_by_their_names(config, tmp_path):
 def test_a_single_bitnami_node_has_internal_topics_with_one_replica(config, voters, replicas):
     found = config(CFG_PROCESS_ROLES="controller,broker", CFG_CONTROLLER_QUORUM_VOTERS=voters)
     assert found.offsets_topic_replication_factor == replicas
+
+
+@pytest.mark.parametrize("prefix", ["", "CFG_"])
+@pytest.mark.parametrize("option", ["--as=3.9", "--set=kbroker.release=3.9"])
+def test_a_warning_of_keys_that_a_release_lacks_names_only_the_users(config, prefix, option):
+    variables = {"LISTENERS": "PLAINTEXT://:1,CONTROLLER://:2"}
+    if prefix:
+        variables |= {"PROCESS_ROLES": "broker,controller", "NODE_ID": "1"}
+        variables |= {"CONTROLLER_QUORUM_VOTERS": "1@localhost:2"}
+    variables = {prefix + name: text for name, text in variables.items()}
+    assert notice(config(option, **variables)) is None
+    found = config(option, **variables, SHARE_COORDINATOR_STATE_TOPIC_MIN_ISR="1")
+    assert notice(found).endswith("after 3.9: share.coordinator.state.topic.min.isr")
+
+
+@pytest.mark.parametrize("file", [None, "/opt/kafka/config/server.properties"])
+def test_the_image_adds_no_key_that_the_release_lacks(config, monkeypatch, tmp_path, file):
+    stock_files.install(str(tmp_path))
+    monkeypatch.setenv("KAFKA_KBROKER_RELEASE", "3.9")
+    overrides = {"listeners": "PLAINTEXT://:1,CONTROLLER://:9093"}
+    options = settings_of(file and f"{tmp_path}{file}", overrides).options
+    assert notice(config(*options, KBROKER_RELEASE="3.9")) is None
 
 
 def test_create_topics_lists_names_partitions_replicas_and_policies(caplog):
