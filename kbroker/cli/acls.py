@@ -16,7 +16,15 @@ from kbroker.cli.shared.streams.output import (
     print_json,
     print_table,
 )
-from kbroker.client.admin.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
+from kbroker.client.admin.acls import (
+    AUTHORIZER_ADVICE,
+    acl_fields,
+    code_text,
+    create_acls,
+    delete_acls,
+    list_acls,
+)
+from kbroker.client.errors import BrokerError
 from kbroker.common.inputs import UserError
 from kbroker.common.security.acl import (
     CLUSTER_NAME,
@@ -29,6 +37,7 @@ from kbroker.common.security.acl import (
 )
 from kbroker.common.security.hosts import parse_address, parse_range
 from kbroker.common.security.principal import USER
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 if TYPE_CHECKING:
@@ -149,6 +158,17 @@ def _add_selection(parser: argparse.ArgumentParser, *, is_filter: bool) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
+    try:
+        _perform(arguments)
+    except UserError as error:
+        cause = error.__cause__
+        if isinstance(cause, BrokerError) and cause.code is ErrorCode.SECURITY_DISABLED:
+            raise UserError(f"{error} {AUTHORIZER_ADVICE}") from cause
+        raise
+    return 0
+
+
+def _perform(arguments: argparse.Namespace) -> None:
     if arguments.action == "add":
         acls = _new_acls(arguments)
         with_cluster(arguments, lambda cluster: create_acls(cluster, acls))
@@ -162,7 +182,6 @@ def run(arguments: argparse.Namespace) -> int:
         filters = _filters(arguments, PatternType.LITERAL)
         task, verb = (_list, "Would remove") if arguments.dry_run else (delete_acls, "Removed")
         _show(with_cluster(arguments, lambda cluster: task(cluster, filters)), arguments, verb)
-    return 0
 
 
 async def _list(cluster: Cluster, filters: list[DeleteAclsFilter]) -> list[Acl]:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import trio
 
+from kbroker.client.admin.topics import is_internal
 from kbroker.client.cluster import connect, lost_partition
 from kbroker.client.command_config import connect_with
 from kbroker.client.errors import ClientError, is_retriable
@@ -145,7 +146,7 @@ async def existing_topics(
                 await cluster.topic(name, needs_leaders=False)
         return [cluster.topics[name] for name in dict.fromkeys(names)]
     await cluster.refresh(None)
-    return [t for _, t in sorted(cluster.topics.items()) if internal or not t.is_internal]
+    return [t for _, t in sorted(cluster.topics.items()) if internal or not is_internal(t)]
 
 
 async def partitions_of(

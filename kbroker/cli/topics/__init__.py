@@ -5,14 +5,16 @@
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.options.arguments import add_action, add_actions, at_least, parse_settings
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
 from kbroker.cli.shared.streams.output import add_json, count_text
-from kbroker.client.admin.topics import add_partitions, create_topic, delete_topic
+from kbroker.client.admin.topics import LOSSES, add_partitions, create_topic, delete_topic
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.common.inputs import UserError, parse_topic
+from kbroker.system import streams
 from kbroker.wire.errors import ErrorCode
 
 from . import delete_records, describe, offsets
@@ -28,6 +30,9 @@ _CREATE_EPILOG = """\
 examples:
   kbroker topics create orders:3:retention.ms=3600000 payments
   kbroker topics create audit --partitions 6 --replicas 3 --config cleanup.policy=compact
+"""
+_DELETE_EPILOG = """\
+At a terminal, the command asks before it deletes an internal topic, such as _schemas.
 """
 
 
@@ -47,7 +52,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         required=True,
         help="the new number of partitions",
     )
-    delete = add_action(actions, "delete", "delete topics")
+    delete = add_action(actions, "delete", "delete topics", epilog=_DELETE_EPILOG)
     delete.add_argument("topics", metavar="TOPIC", nargs="+", help="the topics to delete")
     delete.add_argument("--if-exists", action="store_true", help="ignore topics that do not exist")
     offsets.add_offsets(actions)
@@ -104,6 +109,7 @@ def run(arguments: argparse.Namespace) -> int:
         case "alter":
             with_cluster(arguments, lambda cluster: _alter(cluster, arguments))
         case "delete":
+            _confirm_deletion(arguments.topics)
             with_cluster(arguments, lambda cluster: _delete(cluster, arguments))
         case "offsets":
             offsets.run(arguments)
@@ -161,6 +167,16 @@ async def _alter(cluster: Cluster, arguments: argparse.Namespace) -> None:
     before = len((await cluster.topic(arguments.topic, needs_leaders=False)).partitions)
     await add_partitions(cluster, arguments.topic, arguments.partitions)
     print(f"{arguments.topic} now has {arguments.partitions} partitions instead of {before}.")
+
+
+def _confirm_deletion(names: list[str]) -> None:
+    """Say what is lost with each internal topic. Raises UserError if a person does not agree."""
+    for name in (each for each in names if each in LOSSES):
+        print(f"{name} is an internal topic. {LOSSES[name]}", file=sys.stderr)
+        if streams.is_terminal(sys.stdin) and sys.stderr.isatty():
+            print("Delete it? [y/N] ", end="", file=sys.stderr, flush=True)
+            if sys.stdin.buffer.readline().strip().lower() not in (b"y", b"yes"):
+                raise UserError("Nothing was deleted.")
 
 
 async def _delete(cluster: Cluster, arguments: argparse.Namespace) -> None:

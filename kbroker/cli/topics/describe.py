@@ -18,6 +18,7 @@ from kbroker.cli.shared.streams.output import (
 )
 from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.client.admin.replicas import ask_being_added, is_under_replicated, replica_count
+from kbroker.client.admin.topics import is_internal
 from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
 from kbroker.wire.codes import ConfigSource, ResourceType
 from kbroker.wire.uuids import uuid_text
@@ -69,7 +70,7 @@ def add_list(actions: Actions) -> None:
         help="list only topics that match; * and ? work as in a shell",
     )
     listing.add_argument(
-        "--internal", action="store_true", help="also list Kafka's internal topics"
+        "--internal", action="store_true", help="also list internal topics, such as _schemas"
     )
 
 
@@ -79,10 +80,10 @@ def add_describe(actions: Actions) -> None:
         "topics",
         metavar="TOPIC",
         nargs="*",
-        help="the topics (default: all except Kafka's internal ones)",
+        help="the topics (default: all except internal ones)",
     )
     describe.add_argument(
-        "--internal", action="store_true", help="also show Kafka's internal topics"
+        "--internal", action="store_true", help="also show internal topics, such as _schemas"
     )
     for names, help_text in (
         (
@@ -115,7 +116,7 @@ async def list_topics(cluster: Cluster, arguments: argparse.Namespace) -> None:
         {
             "name": topic.name,
             "topic_id": uuid_text(topic.topic_id),
-            "internal": topic.is_internal,
+            "internal": is_internal(topic),
             "partitions": len(topic.partitions),
             "replication_factor": replica_count(topic, topic.partitions[0], adding)
             if topic.partitions
@@ -126,7 +127,7 @@ async def list_topics(cluster: Cluster, arguments: argparse.Namespace) -> None:
             "unavailable": sum(_is_unavailable(p) for p in topic.partitions),
         }
         for name, topic in sorted(cluster.topics.items())
-        if (arguments.internal or not topic.is_internal)
+        if (arguments.internal or not is_internal(topic))
         and (arguments.pattern is None or fnmatchcase(name, arguments.pattern))
     ]
     if arguments.json:
@@ -224,7 +225,7 @@ def _topic_shape(
     return {
         "name": topic.name,
         "topic_id": uuid_text(topic.topic_id),
-        "internal": topic.is_internal,
+        "internal": is_internal(topic),
         "partition_count": len(topic.partitions),
         "configs": {config.name: config.value for config in overrides},
         "partitions": [

@@ -63,7 +63,7 @@ def add_offsets(actions: Actions) -> None:
         help=f"{', '.join(SPECIAL_TIMES)}; or {TIME_FORMS} (default: latest)",
     )
     offsets.add_argument(
-        "--internal", action="store_true", help="also show Kafka's internal topics"
+        "--internal", action="store_true", help="also show internal topics, such as _schemas"
     )
 
 

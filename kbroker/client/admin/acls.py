@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from kbroker.client.errors import check
 from kbroker.common.security.acl import (
@@ -25,6 +25,13 @@ if TYPE_CHECKING:
     from enum import IntEnum
 
     from kbroker.client.cluster import Cluster
+
+# The advice for SECURITY_DISABLED. Without a super user, the authorizer would refuse everyone.
+AUTHORIZER_ADVICE: Final = (
+    "Start kbroker with --secure, or give every node the settings "
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer and "
+    "super.users, such as super.users=User:ANONYMOUS if nobody logs in."
+)
 
 
 async def list_acls(cluster: Cluster, wanted: DeleteAclsFilter) -> list[Acl]:

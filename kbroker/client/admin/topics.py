@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.client.errors import ClientError, check
+from kbroker.controller.topic_names import (
+    CONSUMER_OFFSETS,
+    SCHEMAS_TOPIC,
+    SHARE_GROUP_STATE,
+    TRANSACTION_STATE,
+)
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
@@ -32,11 +38,21 @@ from .outcomes import Outcomes
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from kbroker.client.cluster import Cluster, TopicPartition
+    from kbroker.client.cluster import Cluster, Topic, TopicPartition
 
 TIMEOUT_MS = 30_000
 DELETE_TIMEOUT_MS = 20_000  # so that the leader responds within the request timeout
 BROKER_DEFAULT = -1
+# For each internal topic, the consequence of deleting its records.
+LOSSES: Final = {
+    CONSUMER_OFFSETS: "Without its records, all consumer groups lose their committed offsets.",
+    TRANSACTION_STATE: "Without its records, the state of all transactions is lost, and open ones "
+    "may never end.",
+    SHARE_GROUP_STATE: "Without its records, all share groups forget which records they have "
+    "acknowledged.",
+    SCHEMAS_TOPIC: "Without its records, the schema registry loses all subjects and schemas, and "
+    "records that were written with them can no longer be decoded.",
+}
 
 
 class CreatedTopic(NamedTuple):
@@ -44,6 +60,11 @@ class CreatedTopic(NamedTuple):
 
     partitions: int
     replication_factor: int
+
+
+def is_internal(topic: Topic) -> bool:
+    """Return True for Kafka's own topics, and for a registry's, which brokers do not mark."""
+    return topic.is_internal or topic.name in LOSSES
 
 
 async def create_topic(

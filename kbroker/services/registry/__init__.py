@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING
 
 from kbroker.common.extras import why_missing
 from kbroker.common.inputs import UserError
+from kbroker.controller.topic_names import SCHEMAS_TOPIC as SCHEMAS_TOPIC
 
 if TYPE_CHECKING:
     from kbroker.harness.control.seed import Seed
 
 REGISTRY_URL_VARIABLE = "SCHEMA_REGISTRY_URL"
-SCHEMAS_TOPIC = "_schemas"
 
 
 def encode_seed(seed: Seed) -> Seed:

@@ -30,6 +30,19 @@ def test_acls_are_added_listed_and_removed(terminal):
     assert acls("list") == ["deny alter-configs or"]
 
 
+def test_a_name_that_ends_in_a_space_is_quoted_in_the_table(terminal):
+    words = "--principal", "bob", "--operation", "read", "--topic", "spaced "
+    assert '"spaced "' in terminal.run("acls", "add", *words)
+    assert '"spaced "' in terminal.run("acls", "remove", *words)
+
+
+def test_without_an_authorizer_the_error_says_how_to_get_one(terminal):
+    with broker() as kafka:
+        for line in ("list", "add --principal a --operation read --topic t"):
+            error = terminal.run("acls", *line.split(), f"--bootstrap={kafka.bootstrap}", status=1)
+            assert f"authorizer.class.name={STANDARD_AUTHORIZER}" in error
+
+
 def test_quotas_are_set_listed_and_removed(terminal):
     terminal.run("quotas", "set", "--user", "a", "producer_byte_rate=1e6", "request_percentage=0.5")
     terminal.run("quotas", "set", "--user", "a", "--default-client-id", "consumer_byte_rate=5")

@@ -136,7 +136,8 @@ def cell_text(value: Json) -> str:
         return "yes" if value else "no"
     if isinstance(value, list):
         return ",".join(map(cell_text, value))
-    return str(value)
+    text = str(value)
+    return text if text == text.strip() else f'"{text}"'  # padding would hide the spaces
 
 
 def size_text(size_bytes: float) -> str:
