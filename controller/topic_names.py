@@ -13,6 +13,8 @@ SHARE_GROUP_STATE: Final = "__share_group_state"
 
 # Not __cluster_metadata: clients do not see it as a topic.
 INTERNAL_TOPICS: Final = frozenset((CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE))
+# A schema registry's topic. To brokers and in the protocol, it is an ordinary one.
+SCHEMAS_TOPIC: Final = "_schemas"
 
 NAME_LENGTH_MAX: Final = 249
 

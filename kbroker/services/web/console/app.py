@@ -14,6 +14,7 @@ from starlette.datastructures import MutableHeaders
 from starlette.responses import Response
 from starlette.routing import Route, Router
 
+from kbroker.client.admin.topics import LOSSES
 from kbroker.client.errors import ClientError
 from kbroker.client.record_json.forms import bytes_json
 from kbroker.common.inputs import UserError
@@ -47,6 +48,7 @@ if TYPE_CHECKING:
 CALL_TIMEOUT_S: Final = 20.0
 CALLS: Final = {
     "cluster": Operation(cluster.overview),
+    "quorum": Operation(cluster.quorum_state),
     "transactions": Operation(cluster.transactions),
     "topics": Operation(topics.listing),
     "topics.partitions": Operation(topics.partitions),
@@ -122,6 +124,7 @@ class Console:
                 "is_read_only": self.kept is not None,
                 "has_story": self.kept is not None,
                 "choices": _choices(),
+                "losses": LOSSES,
                 "rules": {} if self.checked is None else rules.descriptions(),
             }
         if name == "story" and self.kept is not None:

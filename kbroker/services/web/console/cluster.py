@@ -11,12 +11,16 @@ from kbroker.client.admin.cluster_state import (
     describe_quorum,
     features,
 )
+from kbroker.client.admin.liveness import ask_controller, unreachable_brokers
+from kbroker.client.admin.topics import is_internal
 from kbroker.client.admin.transactions import ONGOING, describe_transaction, list_transactions
 from kbroker.client.cluster import Topic
+from kbroker.client.errors import ClientError
 from kbroker.common.inputs import address_text
 from kbroker.common.releases.release import NEWEST
 from kbroker.controller.features import METADATA_VERSION
 from kbroker.harness.control.messages import Fields
+from kbroker.wire.messages.describe_quorum import DescribeQuorumResponsePartitionData
 
 from .context import Context, Page, paged
 from .topics import health
@@ -31,6 +35,8 @@ async def overview(context: Context, page: Page = 1) -> Fields:
     `page` is that of the unhealthy partitions.
     """
     cluster = context.cluster
+    # This comes first, because a broker that reaches the controller has current metadata too.
+    quorum = await quorum_state(context)
     metadata = await cluster.refresh(None)
     topics = list(cluster.topics.values())
     partitions = [each for topic in topics for each in topic.partitions]
@@ -40,6 +46,7 @@ async def overview(context: Context, page: Page = 1) -> Fields:
     with context.optional("fenced brokers"):
         described = (await describe_cluster(cluster)).brokers
         brokers = [(b.broker_id, b.host, b.port, b.rack, b.is_fenced) for b in described]
+    states = dict.fromkeys(await unreachable_brokers(cluster), "unreachable")
     rows, pager = paged(unhealthy(topics), page)
     return {
         "cluster_id": metadata.cluster_id,
@@ -52,14 +59,28 @@ async def overview(context: Context, page: Page = 1) -> Fields:
                 "id": node,
                 "address": address_text(host, port) if host else "",
                 "rack": rack,
-                "state": "fenced" if is_fenced else "running",
+                "state": "fenced" if is_fenced else states.get(node, "running"),
                 "leaders": leaders[node],
                 "replicas": replicas[node],
             }
             for node, host, port, rack, is_fenced in brokers
         ],
-        "quorum": await _quorum(context),
+        **quorum,
     }
+
+
+async def quorum_state(context: Context) -> Fields:
+    """Describe the quorum. If it is lost, nothing fences dead brokers or moves their partitions."""
+    cluster = context.cluster
+    try:
+        quorum = await ask_controller(cluster, lambda: describe_quorum(cluster))
+    except ClientError as error:
+        context.warnings.append(f"Cannot show the quorum. {error}")
+        return {"quorum": None, "is_quorum_lost": False}
+    if quorum is None:
+        await cluster.refresh([])  # raises if it is the brokers that do not respond
+        return {"quorum": None, "is_quorum_lost": True}
+    return {"quorum": _quorum_fields(quorum), "is_quorum_lost": False}
 
 
 async def transactions(context: Context, page: Page = 1) -> Fields:
@@ -77,7 +98,7 @@ def unhealthy(topics: Iterable[Topic]) -> list[Fields]:
             missing = tuple(sorted({*each.replicas} - {*each.isr}))
             if each.leader < 0 or missing:
                 state = "offline" if each.leader < 0 else "under-replicated"
-                key = state, topic.is_internal, topic.name, missing
+                key = state, is_internal(topic), topic.name, missing
                 found.setdefault(key, []).append(each.index)
     return [
         {
@@ -100,12 +121,7 @@ async def _release(context: Context) -> str | None:
     return name and name.partition("-")[0]
 
 
-async def _quorum(context: Context) -> Fields | None:
-    quorum = None
-    with context.optional("the quorum"):
-        quorum = await describe_quorum(context.cluster)
-    if quorum is None:
-        return None
+def _quorum_fields(quorum: DescribeQuorumResponsePartitionData) -> Fields:
     members = [
         {
             "id": each.replica_id,

@@ -116,7 +116,8 @@ class Condition:
         if self._operator == "contains":
             return not operand.is_quoted and self._search.is_in(text)
         if operand.is_quoted:
-            return text == operand.text
+            # With a schema, the content has a type, which `_check_value` respects.
+            return part.decoded is None and text == operand.text
         shown = _SPACES.sub(" ", text.removeprefix("\ufeff")).strip(" ")
         is_long = part.size > (PREVIEW.header_bytes if self._header else PREVIEW.field_bytes)
         return operand.text in (text, shown) or (is_long and self._search.is_shortened_from(text))

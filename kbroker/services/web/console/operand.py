@@ -76,7 +76,12 @@ class Operand:
         self.is_text = self.number is None and not (self._is_time or self._has_brackets)
 
     def equals(self, value: object, *, is_avro: bool) -> bool | None:
-        """Check for the same value in any spelling. Raises RecursionError."""
+        """Check for the same value in any spelling, or if quoted, for exactly this string.
+
+        Raises RecursionError.
+        """
+        if self.is_quoted:
+            return _is_same(value, self.text, is_avro)
         if isinstance(value, dict | list):
             is_malformed = self._has_brackets and isinstance(self._json, str)
             return None if is_malformed else _is_same(value, self._json, is_avro)
@@ -89,7 +94,7 @@ class Operand:
 
     def compare(self, value: object, *, is_avro: bool) -> int | None:
         """Return -1, 0 or 1 if the value is less than, equal to or greater than the operand."""
-        if not isinstance(value, str):
+        if not isinstance(value, str) or (self.is_quoted and isinstance(value, Number)):
             return None
         if value in self.spellings:
             return 0
@@ -137,8 +142,10 @@ def _is_same(value: object, wanted: object, is_avro: bool) -> bool:
     if isinstance(value, list) and isinstance(wanted, list):
         pairs = zip(value, wanted, strict=True)
         return len(value) == len(wanted) and all(_is_same(*each, is_avro) for each in pairs)
+    if isinstance(wanted, Number):
+        return Operand(wanted).compare(value, is_avro=is_avro) == 0
     if isinstance(wanted, str):
-        return Operand(json_text(wanted)).compare(value, is_avro=is_avro) == 0
+        return value == wanted and not isinstance(value, Number)
     return value is wanted
 
 

@@ -139,9 +139,16 @@ async def check(registry: Registry, subject: Subject, draft: Draft) -> Fields:
 
 
 async def register(registry: Registry, subject: Subject, draft: Draft) -> Fields:
-    """Register a schema."""
-    found = await registry.ask("POST", f"/subjects/{_quoted(subject)}/versions", draft)
-    return {"id": found.get("id")}
+    """Register a schema. If the subject has it already, the registry adds no version."""
+    path, before = f"/subjects/{_quoted(subject)}", []
+    with suppress(NotFound):
+        before = await registry.ask("GET", f"{path}/versions", kind=list)
+    found = await registry.ask("POST", f"{path}/versions", draft)
+    # Older registries respond with the id alone.
+    version = found.get("version") or (await registry.ask("POST", path, draft)).get("version")
+    is_new = version not in before
+    latest = version if is_new else max(before)
+    return {"id": found.get("id"), "version": version, "is_new": is_new, "latest": latest}
 
 
 async def set_level(

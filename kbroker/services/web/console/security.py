@@ -3,14 +3,23 @@
 from enum import IntEnum
 from typing import Annotated, Final
 
-from kbroker.client.admin.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
+from kbroker.client.admin.acls import (
+    AUTHORIZER_ADVICE,
+    acl_fields,
+    code_text,
+    create_acls,
+    delete_acls,
+    list_acls,
+)
 from kbroker.client.admin.users import delete_credential, list_credentials, set_credential
+from kbroker.client.errors import BrokerError
 from kbroker.common.security.acl import Acl, AclOperation, AclResource, PatternType, Permission
 from kbroker.common.security.credentials import ITERATIONS_MIN, SCRAM_BY_CODE, SCRAM_BY_NAME
 from kbroker.harness.control.errors import ControlError, InvalidArgument, unknown
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.signatures import About
 from kbroker.security.authentication.scram_users import upsertion
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 from .context import Context, Page, Search, matches, paged
@@ -34,19 +43,28 @@ _FIELDS: Final = (*Acl._fields[:-1], "permission")
 
 
 async def acls(context: Context, search: Search = "", page: Page = 1) -> Fields:
-    """List the ACLs, sorted by principal."""
+    """List the ACLs, sorted by principal, or say how to get an authorizer."""
     every = _filter(
         AclResource.ANY, None, PatternType.ANY, None, None, AclOperation.ANY, Permission.ANY
     )
-    found = sorted(await list_acls(context.cluster, every), key=lambda acl: (acl.principal, acl))
+    try:
+        found = await list_acls(context.cluster, every)
+    except BrokerError as error:
+        if error.code is not ErrorCode.SECURITY_DISABLED:
+            raise
+        return {"rows": [], "authorizer_advice": AUTHORIZER_ADVICE}
+    found.sort(key=lambda acl: (acl.principal, acl))
     rows = [row for row in map(acl_fields, found) if matches(search, " ".join(row.values()))]
     shown, pager = paged(rows, page)
     return {"rows": shown, **pager}
 
 
-async def add_acl(context: Context, acl: GivenAcl) -> None:
-    """Create an ACL."""
-    await create_acls(context.cluster, [_parse(acl)])
+async def add_acl(context: Context, acl: GivenAcl) -> Fields:
+    """Create an ACL, and tell whether it is new."""
+    wanted = _parse(acl)
+    is_new = wanted not in await list_acls(context.cluster, _filter(*wanted))
+    await create_acls(context.cluster, [wanted])
+    return {"is_new": is_new}
 
 
 async def remove_acl(context: Context, acl: GivenAcl) -> None:
@@ -71,14 +89,21 @@ async def set_user(
     user: User,
     mechanism: Mechanism,
     password: Annotated[str, About("the new password")],
-) -> None:
-    """Create a credential, or change its password."""
+    replace: Annotated[bool, About("go ahead even if the user exists")] = False,
+) -> Fields:
+    """Set a password. Without `replace`, only return the `existing` mechanisms if there are any."""
     if not user.isascii():
         raise InvalidArgument("The name of a SCRAM user must be ASCII, or the user cannot log in.")
     if not password:
         raise InvalidArgument("Enter a password.")
     scram = SCRAM_BY_CODE[_code(mechanism)]
+    if not replace:
+        found = await list_credentials(context.cluster)
+        codes = [each.mechanism for each in found if each.user == user]
+        if existing := [SCRAM_BY_CODE[code].name for code in codes if code in SCRAM_BY_CODE]:
+            return {"existing": existing}
     await set_credential(context.cluster, upsertion(scram, user, password, ITERATIONS_MIN))
+    return {}
 
 
 async def delete_user(context: Context, user: User, mechanism: Mechanism) -> None:

@@ -10,7 +10,7 @@ from typing import Annotated
 
 from kbroker.client.admin.configs import Change, Resource, alter_configs, describe_configs
 from kbroker.client.admin.log_dirs import describe_log_dirs
-from kbroker.client.admin.topics import create_topic, delete_records, delete_topic
+from kbroker.client.admin.topics import create_topic, delete_records, delete_topic, is_internal
 from kbroker.client.cluster import Partition, TopicPartition
 from kbroker.client.errors import BrokerError
 from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
@@ -31,7 +31,7 @@ from .units import plain, readable, units_of
 async def listing(
     context: Context,
     search: Search = "",
-    internal: Annotated[bool, About("include Kafka's own topics")] = False,
+    internal: Annotated[bool, About("include internal topics")] = False,
     page: Page = 1,
 ) -> Fields:
     """List the topics with their health, sizes, record counts and groups."""
@@ -39,7 +39,7 @@ async def listing(
     found = [
         topic
         for name, topic in sorted(context.cluster.topics.items())
-        if matches(search, name) and (internal or not topic.is_internal)
+        if matches(search, name) and (internal or not is_internal(topic))
     ]
     topics, pager = paged(found, page)
     shown = [(topic.name, each.index) for topic in topics for each in topic.partitions]

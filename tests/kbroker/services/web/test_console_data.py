@@ -287,7 +287,9 @@ def test_the_credential_that_is_sent_is_made_from_the_password(call, monkeypatch
 
 def test_a_users_credentials_are_set_and_deleted_by_mechanism(call):
     for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512"):
-        call("users.set", user="alice", mechanism=mechanism, password="secret")
+        call("users.set", user="alice", mechanism=mechanism, password="secret", replace=True)
+    refused = call("users.set", user="alice", mechanism="SCRAM-SHA-512", password="other")
+    assert refused["existing"] == ["SCRAM-SHA-256", "SCRAM-SHA-512"]
     call("users.delete", user="alice", mechanism="SCRAM-SHA-256")
     assert column(call("users"), "user", "mechanism") == [("alice", "SCRAM-SHA-512")]
     assert call("users", search="bob")["rows"] == []

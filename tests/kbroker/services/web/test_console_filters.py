@@ -221,6 +221,11 @@ async def test_a_search_does_not_find_what_is_neither_stored_nor_shown(search, v
         ("total", "is greater than", "9", "12.5"),
         ("total", "is less than", "100", "-1"),
         ("zip", "equals", "007", "7"),
+        ("id", "does not equal", '"12345678901234567891"', "12345678901234567891"),
+        ("paid", "equals", "true", '"true"'),
+        ("note", "equals", "null", '"null"'),
+        ("a.b", "equals", '{"c":1e2}', '{"c":"1e2"}'),
+        ("sent", "equals", '"2024-05-31T14:00:00.123456+02:00"', '"2024-05-31T12:00:00.123456Z"'),
         ("at", "is greater than", "2024-05", "2024-06"),
         ("note", "equals", "null", ""),
         ("paid", "does not equal", "false", "true"),
@@ -350,6 +355,7 @@ async def test_a_record_without_the_field_is_counted_with_the_reason(operator):
         ("items.name", "is greater than", "5"),
         ("note", "is less than", "5"),
         ("id", "is less than", "9,5"),
+        ("id", "is less than", '"9"'),
         ("id", "equals", "2024-05-31T12:00:00Z"),
         ("sent", "equals", "1717156800"),
         ("a.b", "does not equal", "{c: 100}"),
@@ -367,6 +373,11 @@ async def test_a_record_that_cannot_be_decoded_is_counted_as_not_compared():
         assert not await matches(selector, (None, ID + b"\xff" * 3))  # as long as a long
         [reason] = selector.count_uncompared([])
         assert "cannot be decoded" in reason
+
+
+async def test_a_quoted_key_finds_plain_text_and_a_decoded_string_but_no_decoded_number():
+    for key, expected in ((b"77", True), (ID + b'"77"', True), (ID + b"77", False)):
+        assert await check((key, None), ("key", "equals", '"77"'), decoder=decode) is expected
 
 
 async def test_a_field_is_found_after_a_byte_order_mark():

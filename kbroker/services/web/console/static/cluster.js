@@ -2,12 +2,15 @@
 
 import { call } from "./api.js";
 import { nodeActions } from "./control.js";
-import { h } from "./dom.js";
+import { h, show } from "./dom.js";
 import { UNKNOWN, duration, number, time } from "./format.js";
 import { numeric } from "./route.js";
-import { commas, empty, facts, heading, link, live, numberColumn, pager, section, state, table } from "./widgets.js";
+import { commas, empty, facts, heading, link, live, numberColumn, pager, problem, repeat, section, state, table } from "./widgets.js";
 
 const BROKERS_WAIT_MS = 1500;
+const QUORUM_MS = 5000;
+const QUORUM_LOST = "No controller is active: the majority of the controllers is lost or out of reach. " +
+  "The figures on leaders, ISRs and health are old, and stay so until a majority is back.";
 const UNHEALTHY = [
   ["Topic", ({ topic }) => link("partitions", { topic }, topic), "wrap"],
   ["State", (each) => state(each.state), "double"],
@@ -17,6 +20,15 @@ const UNHEALTHY = [
     all > partitions.length && ` and ${number(all - partitions.length)} more`,
   ], "wrap"],
 ];
+
+/** Keep a notice in `element` while the quorum is lost. It stands above every page. */
+export function watchQuorum(element) {
+  repeat(new AbortController().signal, QUORUM_MS, async () => {
+    // If the brokers do not respond, nothing is known of the quorum, and the page shows that error.
+    const { is_quorum_lost } = await call("quorum").catch(() => ({}));
+    if (Boolean(is_quorum_lost) !== element.hasChildNodes()) show(element, is_quorum_lost ? problem(QUORUM_LOST) : null);
+  });
+}
 
 export function clusterPage({ signal, about, query }) {
   const load = () => call("cluster", { page: numeric(query.page) });
@@ -49,7 +61,12 @@ function joinNodes({ nodes = [], quorum, controlled = [] }) {
 function overview(found) {
   const { cluster_id, release, quorum, topics, partitions, under_replicated, offline, unhealthy } = found;
   const nodes = joinNodes(found);
-  const alarm = (value, tone) => h("span", { class: value > 0 && tone }, number(value));
+  // Until a controller fences a dead node, the metadata counts it as a leader and as in sync.
+  const isSilent = (node) => node.state === "unreachable" || (node.process ?? "running") !== "running";
+  const isOld = found.is_quorum_lost || nodes.some((node) => isSilent(node) && node.leaders > 0);
+  const alarm = (value, tone) =>
+    isOld ? h("span", { class: tone }, "unknown") : h("span", { class: value > 0 && tone }, number(value));
+  const leaders = (node) => [number(node.leaders), isOld && node.leaders != null && h("small", {}, " (old)")];
   const role = (node) => node.role && h("span", { title: `Last fetch: ${time(node.fetched_ms)}` },
     state(node.role === "follower" ? "voter" : node.role));
   const columns = [
@@ -57,7 +74,7 @@ function overview(found) {
     ["State", (node) => node.state && state(node.state)],
     ["Address", (node) => node.address, "mono"],
     nodes.some((node) => node.rack) && ["Rack", (node) => node.rack],
-    numberColumn("Leaders", "leaders"),
+    ["Leaders", leaders, "number"],
     numberColumn("Replicas", "replicas"),
     ["Quorum", role],
     numberColumn("Metadata offset", "end"),

@@ -2,9 +2,9 @@
 
 import { call } from "./api.js";
 import { h } from "./dom.js";
-import { UNITS, duration, json, time } from "./format.js";
+import { UNITS, duration, json, time, visible } from "./format.js";
 import { askFirst, checkbox, dialog, done, filters, input, numberInput, select, suggesting, toast } from "./forms.js";
-import { badge, button, empty, facts, heading, live, state, table } from "./widgets.js";
+import { badge, button, commas, empty, facts, heading, live, state, table } from "./widgets.js";
 
 const REQUESTS_MAX = 100;
 const WARNINGS = {
@@ -44,7 +44,7 @@ export function requestsPage({ signal, about, query: { api, topic, group, client
     ["Node", (each) => each.node],
     ["Request", (each) => button(`${each.api} v${each.version}`, () => open(each), { class: "link" })],
     ["Client id", (each) => each.client_id, "wrap"],
-    ["Groups and topics", (each) => [...each.groups, ...each.topics].join(", "), "wrap"],
+    ["Groups and topics", (each) => commas([...each.groups, ...each.topics]), "wrap"],
     ["Outcome", (each) => [
       each.errors.length > 0 ? each.errors.map((name) => badge(name, "bad")) : state(each.outcome),
       each.faults.map((id) => badge(`rule ${id}`, "warning")),
@@ -65,8 +65,10 @@ export function requestsPage({ signal, about, query: { api, topic, group, client
 }
 
 export function faultsPage({ signal, about }) {
-  const pairs = (rule, ...names) =>
-    names.filter((name) => rule[name] !== null && rule[name] !== false).map((name) => `${name}=${rule[name]}`).join(" ");
+  function pairs(rule, ...names) {
+    const set = names.filter((name) => rule[name] !== null && rule[name] !== false);
+    return set.length > 0 && set.map((name, index) => [index > 0 && " ", `${name}=`, visible(rule[name])]);
+  }
   const remove = (rule) => operate("faults.remove", { rule }, `Removed rule ${rule}.`).catch(report);
   const columns = [
     ["Rule", (rule) => rule.id],

@@ -1,7 +1,7 @@
 // The filter of records: text and conditions. In the URL, the second condition is field2, operator2 and operand2.
 
 import { h } from "./dom.js";
-import { input, search, select } from "./forms.js";
+import { VERBATIM, input, search, select } from "./forms.js";
 import { button } from "./widgets.js";
 
 const CONDITIONS_MAX = 10;
@@ -30,7 +30,7 @@ export function recordFilter(query, operators) {
     h("small", {}, "Add a condition:"),
     Object.entries(NEW_FIELDS).map(([title, field]) => button(title, () => add(field))));
   const element = h("div", { class: "card filter" },
-    h("div", { class: "line" }, search(query.search, "Text in key, value or headers"), adders),
+    h("div", { class: "line" }, search(query.search, "Text in key, value or headers", VERBATIM), adders),
     used.map((each) => conditionRow(each, conditionIn(query, each), operators)));
   return element;
 }
@@ -45,7 +45,7 @@ function conditionRow(suffix, [field, operator, operand], operators) {
     h("small", {}, "and"),
     input("Field", `field${suffix}`, { value: field, placeholder: "customer.id, or value" }),
     select("Comparison", `operator${suffix}`, operators, operator),
-    input("Compared with", `operand${suffix}`, { value: operand, placeholder: "Text, number, time or JSON" }),
+    input("Compared with", `operand${suffix}`, { value: operand, placeholder: "Text, number, time or JSON", ...VERBATIM }),
     button("Remove", remove));
   return row;
 }

@@ -7,9 +7,21 @@ const JSON_TOKEN = /"(?:[^"\\]|\\.)*"(?:\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\s{}[\
 const JSON_TOKENS_MAX = 20_000; // longer JSON is neither coloured nor indented
 const INDENT_MAX = 32;
 
+const SPACE_MARKS = { "\n": "↵", "\r": "↵", "\t": "→" };
+const SPACE_MARKS_MAX = 8;
+
 const pad = (value, width = 2) => String(value).padStart(width, "0");
 export const number = (value) => (value == null ? UNKNOWN : value.toLocaleString("en-US"));
 export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
+
+/** Mark the white space at the ends of a string. The marks are a style, so they are never copied. */
+export function visible(text) {
+  if (typeof text !== "string" || text === text.trim()) return text;
+  const marks = (spaces) => Array.from(spaces.slice(0, SPACE_MARKS_MAX), (each) => SPACE_MARKS[each] ?? "␣").join("");
+  const marked = (spaces) => spaces && h("span", { class: "spaces", title: "White space", "data-marks": marks(spaces) }, spaces);
+  const [start, middle] = [text.length - text.trimStart().length, text.trim()];
+  return [marked(text.slice(0, start)), middle, marked(text.slice(start + middle.length))];
+}
 
 export function size(bytes) {
   if (bytes == null) return UNKNOWN;
@@ -81,8 +93,8 @@ export function content(field, format = "auto", isExpanded = false) {
   const ellipsis = field.is_truncated && "…";
   if (format === "auto" && field.number) return [h("span", { class: "literal" }, field.number), ` (${hex(bytes)})`];
   if (format === "hex" || (format === "auto" && isBinary)) return [hex(bytes, isExpanded), ellipsis];
-  if (format === "text") return [text, ellipsis];
+  if (format === "text") return [visible(text), ellipsis];
   const shown = field.decoded ?? text;
   const isCutJson = field.is_truncated && /^\s*[{["]/.test(shown);
-  return [isCutJson ? unescaped(shown) : json(shown, isExpanded), ellipsis];
+  return [visible(isCutJson ? unescaped(shown) : json(shown, isExpanded)), ellipsis];
 }

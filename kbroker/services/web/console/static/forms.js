@@ -7,6 +7,9 @@ import { button, problem } from "./widgets.js";
 
 const TOAST_MS = 5000;
 
+/** The attributes of a field whose text is data, and so is not trimmed. */
+export const VERBATIM = { "data-verbatim": true };
+
 const labelled = (label, control) => h("label", {}, h("span", {}, label), control);
 export const valuesOf = (form) =>
   Object.fromEntries([...form.querySelectorAll("[name]")].map((each) => [each.name, valueOf(each)]));
@@ -15,7 +18,9 @@ function valueOf(control) {
   if (control.type === "checkbox") return control.checked;
   if (control.type === "number") return numeric(control.value);
   if (control.type === "datetime-local") return control.value ? new Date(control.value).getTime() : null;
-  return control.value;
+  // Spaces around a typed name are a slip. A name that the form was opened with may really have them.
+  const isTyped = control.matches("input:not([type=password], [data-verbatim])") && control.value !== control.defaultValue;
+  return isTyped ? control.value.trim() : control.value;
 }
 
 export function setValues(form, values) {
@@ -25,7 +30,7 @@ export function setValues(form, values) {
 export const input = (label, name, more = {}) =>
   labelled(label, h("input", { name, autocomplete: "off", spellcheck: "false", ...more }));
 export const numberInput = (label, name, more = {}) => input(label, name, { type: "number", min: 0, ...more });
-export const search = (value, placeholder) => input("Filter", "search", { type: "search", value, placeholder });
+export const search = (value, placeholder, more = {}) => input("Filter", "search", { type: "search", value, placeholder, ...more });
 export const lines = (label, name, more = {}) => labelled(label, h("textarea", { name, spellcheck: "false", ...more }));
 export const checkbox = (label, name, checked) =>
   h("label", { class: "check" }, h("input", { type: "checkbox", name, checked: Boolean(checked) }), label);
@@ -86,6 +91,7 @@ export function dialog(title, body, { verb, action, isDestructive = false } = {}
   async function onsubmit(event) {
     event.preventDefault();
     submit.disabled = true;
+    show(error);
     try {
       await action(valuesOf(event.target));
       element.close();
@@ -95,8 +101,15 @@ export function dialog(title, body, { verb, action, isDestructive = false } = {}
       submit.disabled = false;
     }
   }
-  const form = h("form", { onsubmit }, h("h2", {}, title), body, error, h("footer", {}, cancel, submit));
+  // The second click of a double click must not answer the question that the first has opened.
+  function ignoreRepeatedClick(event) {
+    if (event.detail < 2 || !event.target.closest("button")) return;
+    event.preventDefault();
+    event.stopPropagation();
+  }
+  const form = h("form", { onsubmit, oninput: () => show(error) }, h("h2", {}, title), body, error, h("footer", {}, cancel, submit));
   const element = h("dialog", { "aria-label": title.textContent ?? title, onclose: () => element.remove() }, form);
+  element.addEventListener("click", ignoreRepeatedClick, { capture: true });
   document.body.append(element);
   element.showModal();
   return form;

@@ -2,7 +2,7 @@
 
 import { call } from "./api.js";
 import { h } from "./dom.js";
-import { UNKNOWN, count, number } from "./format.js";
+import { UNKNOWN, count, number, visible } from "./format.js";
 import { askFirst, dialog, done, filters, input, numberInput, position, search } from "./forms.js";
 import { lagPlot, noteLag } from "./plot.js";
 import { href, numeric } from "./route.js";
@@ -39,7 +39,7 @@ const lagNotes = ({ without_commit, out_of_range }) => [
 ];
 
 function memberName({ client_id, suffix }) {
-  return [client_id || '""', suffix && h("small", {}, ` (${suffix})`)];
+  return [visible(client_id) || '""', suffix && h("small", {}, ` (${suffix})`)];
 }
 
 /** Give members that share a client id a `suffix`: the instance id, or enough of the member id's end. */
@@ -59,11 +59,11 @@ function lag(row) {
   return [row.before_start > 0 && badge(`${number(row.before_start)} deleted unread`, "bad"), number(row.lag)];
 }
 
-export function readersPage({ signal, query: { topic, page } }) {
+export function readersPage({ signal, about, query: { topic, page } }) {
   const none = empty("No group reads this topic", "A group appears when it subscribes to the topic or commits for it.");
   const load = () => call("groups", { topic, page: numeric(page) });
   const columns = GROUPS.filter(([title]) => title !== "Topics");
-  return [topicHeading(topic), live(signal, load, (found) => [table(columns, found.rows, none), pager(found)])];
+  return [topicHeading(topic, about), live(signal, load, (found) => [table(columns, found.rows, none), pager(found)])];
 }
 
 export function groupsPage({ signal, query }) {

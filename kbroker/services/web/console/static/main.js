@@ -1,7 +1,7 @@
 // Shows the page that the URL names, and handles the token, the theme and the keyboard.
 
 import { Unauthorized, call, setToken } from "./api.js";
-import { clusterPage, transactionsPage } from "./cluster.js";
+import { clusterPage, transactionsPage, watchQuorum } from "./cluster.js";
 import { clockPage, faultsPage, requestsPage } from "./control.js";
 import { h, show } from "./dom.js";
 import { findingsPage } from "./findings.js";
@@ -54,6 +54,7 @@ const main = document.querySelector("main");
 const menu = document.querySelector("aside nav");
 let shown = new AbortController();
 let about = null;
+let quorumNotice = null;
 
 async function showPage() {
   shown.abort();
@@ -78,7 +79,8 @@ async function showPage() {
   showMenu(entry);
   document.body.classList.toggle("read-only", about.is_read_only);
   document.getElementById("kept").hidden = !about.is_read_only;
-  show(main, (entry?.pages[path] ?? missingPage)({ query, signal, about }));
+  if (quorumNotice === null) watchQuorum((quorumNotice = h("div")));
+  show(main, quorumNotice, (entry?.pages[path] ?? missingPage)({ query, signal, about }));
   ((field && main.querySelector(`[name=${field}]`)) || main).focus();
   document.activeElement.select?.();
   scrollTo(0, 0);

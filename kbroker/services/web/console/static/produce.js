@@ -2,7 +2,7 @@
 
 import { call } from "./api.js";
 import { h, show } from "./dom.js";
-import { checkbox, dialog, done, input, lines, numberInput, select, setValues, valuesOf } from "./forms.js";
+import { VERBATIM, checkbox, dialog, done, input, lines, numberInput, select, setValues, valuesOf } from "./forms.js";
 import { problem } from "./widgets.js";
 
 const WITH_SCHEMA = "JSON with a schema";
@@ -59,7 +59,7 @@ export async function produceAgain(record, report) {
   update();
   form.addEventListener("input", update);
   form.elements.topic.addEventListener("input", async ({ target, target: { value } }) => {
-    const found = registry && (await registryFor(value));
+    const found = registry && (await registryFor(value.trim()));
     if (target.value === value) showSchemas(form, (registry = found));
   });
 }
@@ -91,7 +91,7 @@ function fields(registry, record = {}) {
       more);
   }
   return [
-    input("Key", "key", { placeholder: record.key === "" ? "empty" : "null" }),
+    input("Key", "key", { placeholder: record.key === "" ? "empty" : "null", ...VERBATIM }),
     encoding("key"),
     lines("Value", "value", { rows: 5 }),
     encoding("value", checkbox("Tombstone", "value_is_null")),

@@ -4,7 +4,7 @@ import { call } from "./api.js";
 import { h, show } from "./dom.js";
 import { copy, exportRecords } from "./export.js";
 import { conditions, recordFilter } from "./filter.js";
-import { content, count, number, size, time } from "./format.js";
+import { content, count, number, size, time, visible } from "./format.js";
 import { checkbox, dialog, filters, numberInput, position, select, valuesOf } from "./forms.js";
 import { Omissions } from "./omissions.js";
 import { produceAgain } from "./produce.js";
@@ -39,7 +39,7 @@ export function recordsPage({ signal, query, about }) {
   }
   if (isExportPending) list.export();
   isExportPending = false;
-  return [topicHeading(query.topic), form, list.element];
+  return [topicHeading(query.topic, about), form, list.element];
 }
 
 class RecordList {
@@ -48,7 +48,7 @@ class RecordList {
   skipped = 0;
   notices = h("div");
   status = h("span", {}, "Loading…");
-  more = button("Load more", () => this.loadMore(), { hidden: true });
+  more = button("Load more", () => void this.loadMore(), { hidden: true }); // a cancelled call must not keep it busy
   bar = progressBar();
   cancel = button("Cancel", () => this.stop("Continue the search"));
   loading = null; // the AbortController of the pages being read
@@ -183,7 +183,7 @@ function columns({ topic, format, uncommitted }) {
     }
     return h("a", { href: href("record", query), onclick }, number(offset));
   }
-  const header = ([name, value]) => [h("span", { class: "muted" }, `${name}=`), content(value)];
+  const header = ([name, value]) => [h("span", { class: "muted" }, visible(name), "="), content(value)];
   return [
     ["Timestamp", (each) => time(each.timestamp), "muted"],
     ["Partition", (each) => each.partition, "number"],
@@ -222,8 +222,8 @@ function actions(where) {
     outcome);
 }
 
-export function recordPage({ query }) {
-  return [topicHeading(query.topic), filters(select("Show as", "format", FORMATS, query.format)), detail(query)];
+export function recordPage({ query, about }) {
+  return [topicHeading(query.topic, about), filters(select("Show as", "format", FORMATS, query.format)), detail(query)];
 }
 
 function detail({ topic, partition, offset, format }) {

@@ -2,8 +2,8 @@
 
 import { call } from "./api.js";
 import { h, show } from "./dom.js";
-import { count, json } from "./format.js";
-import { dialog, done, filters, input, lines, search, select } from "./forms.js";
+import { count, json, visible } from "./format.js";
+import { dialog, done, filters, input, lines, search, select, valuesOf } from "./forms.js";
 import { here, href, numeric } from "./route.js";
 import { badge, button, empty, facts, heading, link, live, numberColumn, pager, problem, table, writeButton, writeHint } from "./widgets.js";
 
@@ -22,7 +22,7 @@ const METADATA = [
   ["Value", (each) => each.value ?? h("i", { class: "muted" }, "sensitive, not shown"), "wrap"],
 ];
 const RULES = [
-  ["Rule", (each) => [each.name, " ", each.disabled && badge("disabled", "warning"), each.doc && h("small", { class: "note" }, each.doc)], "wrap"],
+  ["Rule", (each) => [visible(each.name), " ", each.disabled && badge("disabled", "warning"), each.doc && h("small", { class: "note" }, each.doc)], "wrap"],
   ["Phase", (each) => each.phase],
   ["Kind", (each) => each.kind],
   ["Mode", (each) => each.mode],
@@ -119,16 +119,18 @@ function describe(found) {
 
 function register(subject, { type, text = "", references = [] } = {}) {
   const verdict = h("div", { role: "status" });
-  const schema = lines("Schema", "schema", { rows: 10, required: true, oninput: () => show(verdict) });
+  const schema = lines("Schema", "schema", { rows: 10, required: true });
   schema.querySelector("textarea").value = text;
   const request = ({ subject, schema, schemaType }) => ({ subject, draft: { schema, schemaType, references } });
   async function check({ target: { form } }) {
     if (!form.reportValidity()) return;
+    const result = h("div"); // new input removes it, even before the response
+    show(verdict, result);
     try {
-      const { is_compatible, messages } = await call("schemas.check", request(Object.fromEntries(new FormData(form))));
-      show(verdict, is_compatible ? problem("Compatible.", "good") : problem(["Not compatible.", messages.map((each) => h("div", {}, each))]));
+      const { is_compatible, messages } = await call("schemas.check", request(valuesOf(form)));
+      show(result, is_compatible ? problem("Compatible.", "good") : problem(["Not compatible.", messages.map((each) => h("div", {}, each))]));
     } catch (error) {
-      show(verdict, problem(error.message));
+      show(result, problem(error.message));
     }
   }
   const fields = [
@@ -140,10 +142,12 @@ function register(subject, { type, text = "", references = [] } = {}) {
     verdict,
   ];
   async function action(values) {
-    const { id } = await call("schemas.register", request(values));
-    done(`Registered schema ${id}.`, href("schema", { subject: values.subject }));
+    const { id, version, is_new, latest } = await call("schemas.register", request(values));
+    if (!is_new) throw new Error(`Nothing has changed: this is version ${version}. The latest is still version ${latest}.`);
+    done(`Registered version ${version}, with the schema id ${id}.`, href("schema", { subject: values.subject }));
   }
-  dialog(subject ? "New version" : "Register schema", fields, { verb: "Register", action });
+  const form = dialog(subject ? "New version" : "Register schema", fields, { verb: "Register", action });
+  form.addEventListener("input", () => show(verdict));
 }
 
 function setLevel(subject, current) {

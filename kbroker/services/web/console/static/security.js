@@ -2,6 +2,7 @@
 
 import { call } from "./api.js";
 import { h } from "./dom.js";
+import { visible } from "./format.js";
 import { askFirst, dialog, done, filters, input, search, select } from "./forms.js";
 import { numeric } from "./route.js";
 import { button, empty, heading, live, numberColumn, pager, state, table, tabs, writeButton, writeHint } from "./widgets.js";
@@ -11,12 +12,19 @@ const MECHANISMS = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
 
 function listPage({ signal, query }, name, add, columns, ifEmpty) {
   const none = query.search ? empty("Nothing matches", "Change or clear the filter.") : ifEmpty;
-  const load = () => call(name, { search: query.search, page: numeric(query.page) });
+  async function load() {
+    const found = await call(name, { search: query.search, page: numeric(query.page) });
+    add.hidden = Boolean(found.authorizer_advice);
+    return found;
+  }
+  const render = (found) => found.authorizer_advice
+    ? empty("This cluster has no authorizer, and so no ACLs", found.authorizer_advice)
+    : [table(columns, found.rows, none), pager(found)];
   return [
     heading("Security", add),
     tabs("Security", TABS),
     filters(search(query.search, "Part of a name")),
-    live(signal, load, (found) => [table(columns, found.rows, none), pager(found)]),
+    live(signal, load, render),
   ];
 }
 
@@ -29,14 +37,16 @@ export function aclsPage(page) {
     ["Name", (each) => each.resource_name, "mono wrap"],
     ["Pattern", (each) => each.pattern_type],
     ["Host", (each) => each.host, "mono"],
-    ["Actions", (each) => button("Remove", () => removeAcl(each), { "aria-label": `Remove ${aclText(each)}` }), "number writes"],
+    ["Actions", (each) => button("Remove", () => removeAcl(each), { "aria-label": `Remove ${aclWords(each).join("")}` }), "number writes"],
   ];
-  const add = writeButton("Add ACL", () => addAcl(page.about.choices), { class: "primary" });
+  const add = writeButton("Add ACL", () => addAcl(page.about.choices), { class: "primary", hidden: true });
   return listPage(page, "acls", add, columns, empty("There are no ACLs", writeHint("Add one here, or with kbroker acls.")));
 }
 
-const aclText = (acl) =>
-  `${acl.permission} ${acl.principal} to ${acl.operation} ${acl.resource_type} ${acl.resource_name} (${acl.pattern_type}, host ${acl.host})`;
+const aclWords = (acl, name = String) => [
+  `${acl.permission} `, name(acl.principal), ` to ${acl.operation} ${acl.resource_type} `, name(acl.resource_name),
+  ` (${acl.pattern_type}, host `, name(acl.host), ")",
+];
 
 function addAcl(choices) {
   const fields = h("div", { class: "columns" },
@@ -48,14 +58,15 @@ function addAcl(choices) {
     select("Pattern", "pattern_type", choices.pattern_type),
     input("Name", "resource_name", { placeholder: "* for all", required: true }));
   async function action(acl) {
-    await call("acls.add", { acl });
+    const { is_new } = await call("acls.add", { acl });
+    if (!is_new) throw new Error("Nothing has changed: this ACL exists already.");
     done("Added the ACL.");
   }
   dialog("Add ACL", fields, { verb: "Add", action });
 }
 
 function removeAcl(acl) {
-  askFirst("Remove this ACL?", aclText(acl), "Remove", async () => {
+  askFirst("Remove this ACL?", h("div", {}, aclWords(acl, visible)), "Remove", async () => {
     await call("acls.remove", { acl });
     done("Removed the ACL.");
   });
@@ -81,10 +92,15 @@ function setUser({ user, mechanism }) {
     select("Mechanism", "mechanism", MECHANISMS, mechanism),
     input("Password", "password", { type: "password", autocomplete: "new-password", required: true }),
   ];
-  async function action(values) {
-    await call("users.set", values);
-    done(`Set the password of ${values.user}.`);
+  async function save(values, replace) {
+    const { existing } = await call("users.set", { ...values, replace });
+    if (!existing) return done(`Set the password of ${values.user}.`);
+    const [verb, title, effect] = existing.includes(values.mechanism)
+      ? ["Replace", "Replace the password of", `The old password will no longer work with ${values.mechanism}.`]
+      : ["Add", "Add a second password for", `The password for ${existing.join(", ")} will still work.`];
+    askFirst(`${title} ${values.user}?`, `This user exists already. ${effect}`, verb, () => save(values, true));
   }
+  const action = (values) => save(values, values.user === user && values.mechanism === mechanism);
   dialog(user ? "Set password" : "Add user", fields, { verb: "Save", action });
 }
 

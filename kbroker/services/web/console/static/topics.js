@@ -25,9 +25,13 @@ function groupLinks({ name, groups }) {
   return commas(more > 0 ? [...links, link("readers", { topic: name }, `${more} more`)] : links);
 }
 
-export function topicsPage({ signal, query }) {
+/** Return what is lost with the records of an internal topic, or undefined for another topic. */
+const lossOf = (topic, { losses }) => (Object.hasOwn(losses, topic) ? losses[topic] : undefined);
+const lossNotice = (loss) => loss && problem(`This is an internal topic. ${loss}`);
+
+export function topicsPage({ signal, query, about }) {
   const columns = [
-    ["Topic", (each) => link("records", { topic: each.name }, each.name), "wrap"],
+    ["Topic", ({ name }) => [link("records", { topic: name }, name), lossOf(name, about) && [" ", badge("internal")]], "wrap"],
     ["Health", health, "double"],
     ["Groups", groupLinks, "wrap"],
     numberColumn("Partitions", "partitions"),
@@ -46,17 +50,19 @@ export function topicsPage({ signal, query }) {
   ];
 }
 
-export function topicHeading(topic) {
+export function topicHeading(topic, about) {
+  const loss = lossOf(topic, about);
   return [
     heading(topic,
-      writeButton("Empty topic", () => removeRecords(topic), { class: "danger" }),
-      writeButton("Delete topic", () => remove(topic), { class: "danger" }),
+      loss && badge("internal"),
+      writeButton("Empty topic", () => removeRecords(topic, loss), { class: "danger" }),
+      writeButton("Delete topic", () => remove(topic, loss), { class: "danger" }),
       writeButton("Produce record", () => produce(topic), { class: "primary" })),
     tabs("Topic", TABS, { topic }),
   ];
 }
 
-export function partitionsPage({ signal, query: { topic, page } }) {
+export function partitionsPage({ signal, about, query: { topic, page } }) {
   const columns = [
     ["Partition", (each) => link("records", { topic, partition: each.index }, each.index)],
     ["Leader", (each) => (each.leader < 0 ? badge("none", "bad") : each.leader)],
@@ -69,14 +75,15 @@ export function partitionsPage({ signal, query: { topic, page } }) {
     SIZE,
   ];
   const load = () => call("topics.partitions", { topic, page: numeric(page) });
-  return [topicHeading(topic), live(signal, load, (found) => [table(columns, found.rows), pager(found)])];
+  return [topicHeading(topic, about), live(signal, load, (found) => [table(columns, found.rows), pager(found)])];
 }
 
-export function configsPage({ signal, query: { topic, search: wanted = "" } }) {
+export function configsPage({ signal, about, query: { topic, search: wanted = "" } }) {
   const source = (name) => name.replace("_CONFIG", "").replaceAll("_", " ").toLowerCase();
+  const loss = lossOf(topic, about);
   const actions = (each) => !each.is_read_only && [
-    each.source.includes("TOPIC") && button("Reset", () => resetConfig(topic, each), { "aria-label": `Reset ${each.name}` }),
-    button("Edit", () => editConfig(topic, each), { "aria-label": `Edit ${each.name}` }),
+    each.source.includes("TOPIC") && button("Reset", () => resetConfig(topic, each, loss), { "aria-label": `Reset ${each.name}` }),
+    button("Edit", () => editConfig(topic, each, loss), { "aria-label": `Edit ${each.name}` }),
   ];
   const columns = [
     ["Name", (each) => each.name, "mono wrap"],
@@ -86,14 +93,17 @@ export function configsPage({ signal, query: { topic, search: wanted = "" } }) {
   ];
   const none = empty("No config matches", "Change or clear the filter.");
   const render = ({ rows }) => table(columns, rows.filter((each) => each.name.includes(wanted.toLowerCase())), none);
-  return [topicHeading(topic), filters(search(wanted, "Part of a name")), live(signal, () => call("topics.configs", { topic }), render)];
+  return [topicHeading(topic, about), filters(search(wanted, "Part of a name")), live(signal, () => call("topics.configs", { topic }), render)];
 }
 
-function editConfig(topic, { name, value, readable, units }) {
+const retentionNotices = (name, loss) =>
+  /retention|cleanup/.test(name) && [problem("Records that the new value does not keep are deleted.", "warning"), lossNotice(loss)];
+
+function editConfig(topic, { name, value, readable, units }, loss) {
   const fields = [
     input("Value", "value", { value: /^\d/.test(readable) ? readable : value }),
     units.length > 0 && h("small", {}, `A number, with or without a unit: ${units.join(", ")}.`),
-    /retention|cleanup/.test(name) && problem("Records that the new value does not keep are deleted.", "warning"),
+    retentionNotices(name, loss),
   ];
   async function action(values) {
     await call("topics.configure", { topic, name, ...values });
@@ -102,8 +112,8 @@ function editConfig(topic, { name, value, readable, units }) {
   dialog(`Edit ${name}`, fields, { verb: "Save", action });
 }
 
-function resetConfig(topic, { name }) {
-  askFirst(`Reset ${name}?`, "The topic then has the broker's value.", "Reset", async () => {
+function resetConfig(topic, { name }, loss) {
+  askFirst(`Reset ${name}?`, ["The topic then has the broker's value.", retentionNotices(name, loss)], "Reset", async () => {
     await call("topics.configure", { topic, name });
     done(`Reset ${name}.`);
   });
@@ -124,16 +134,16 @@ function create() {
   dialog("Create topic", fields, { verb: "Create", action });
 }
 
-function remove(topic) {
-  askFirst(`Delete ${topic}?`, "All of its records are deleted. This cannot be undone.", "Delete", async () => {
+function remove(topic, loss) {
+  askFirst(`Delete ${topic}?`, [lossNotice(loss), "All of its records are deleted. This cannot be undone."], "Delete", async () => {
     await call("topics.delete", { topic });
     done(`Deleted ${topic}.`, href("topics"));
   });
 }
 
-function removeRecords(topic) {
+function removeRecords(topic, loss) {
   const effect = "All of its records are deleted, whatever the filter. Its configs and its groups' offsets stay. This cannot be undone.";
-  askFirst(`Empty ${topic}?`, effect, "Empty", async () => {
+  askFirst(`Empty ${topic}?`, [lossNotice(loss), effect], "Empty", async () => {
     await call("topics.empty", { topic });
     done(`Emptied ${topic}.`, href("records", { topic }));
   });

@@ -1,18 +1,17 @@
 // The parts that pages are made of.
 
 import { h, show, update } from "./dom.js";
-import { UNKNOWN, number } from "./format.js";
+import { UNKNOWN, number, visible } from "./format.js";
 import { here, href, route } from "./route.js";
 
 const REFRESH_MS = 2000;
 const IDLE_FACTOR = 5; // a slow page waits so many times its loading time, to spare the broker
 const GOOD = ["running", "leader", "Stable", "done", "committed", "allow"];
 const NEUTRAL = ["voter", "observer", "Empty", "pending"];
-const BAD = ["stopped", "fenced", "Dead", "aborted", "deny", "offline"];
+const BAD = ["stopped", "fenced", "Dead", "aborted", "deny", "offline", "unreachable"];
 
-export const link = (path, query, text) => h("a", { href: href(path, query) }, text);
+export const link = (path, query, text) => h("a", { href: href(path, query) }, visible(text));
 export const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
-export const button = (text, onclick, more = {}) => h("button", { type: "button", onclick, ...more }, text);
 /** A button that leads to a change, and a hint at such a button. A read-only console hides the class "writes". */
 export const writeButton = (text, onclick, more = {}) => button(text, onclick, { ...more, class: `writes ${more.class ?? ""}` });
 export const writeHint = (...text) => h("span", { class: "writes" }, text);
@@ -20,7 +19,22 @@ export const empty = (title, ...hint) => h("div", { class: "empty" }, h("strong"
 export const problem = (text, tone = "bad") => h("p", { class: `notice ${tone}`, role: "alert" }, text);
 export const warnings = (result) => (result.warnings ?? []).map((each) => problem(each, "warning"));
 export const section = (title, ...body) => h("section", {}, h("h2", {}, title), body);
-export const commas = (items) => items.map((each, index) => [index > 0 && ", ", each]);
+export const commas = (items) => items.map((each, index) => [index > 0 && ", ", visible(each)]);
+
+/** A button that ignores clicks until the promise that `act` returns, if any, is settled. */
+export function button(text, act, more = {}) {
+  let isBusy = false;
+  async function onclick(event) {
+    if (isBusy) return;
+    isBusy = true;
+    try {
+      await act(event);
+    } finally {
+      isBusy = false;
+    }
+  }
+  return h("button", { type: "button", onclick, ...more }, text);
+}
 
 export function state(name) {
   if (NEUTRAL.includes(name)) return badge(name);
@@ -30,7 +44,7 @@ export function state(name) {
 
 export function heading(title, ...actions) {
   document.title = `${title} · kbroker`;
-  return h("header", {}, h("h1", {}, title), actions);
+  return h("header", {}, h("h1", {}, visible(title)), actions);
 }
 
 /** Links to the pages in `titles`, each with this query. */
@@ -49,7 +63,7 @@ export function facts(values) {
  * three cells on a line. There, a cell of the class "double" counts as two, and one of "wrap" as three.
  */
 export const tableRow = (columns, row) =>
-  h("tr", {}, columns.map(([title, cell, kind]) => h("td", { class: kind, "data-title": title }, cell(row) ?? UNKNOWN)));
+  h("tr", {}, columns.map(([title, cell, kind]) => h("td", { class: kind, "data-title": title }, visible(cell(row)) ?? UNKNOWN)));
 
 export function table(columns, rows, ifEmpty) {
   if (rows.length === 0 && ifEmpty) return ifEmpty;

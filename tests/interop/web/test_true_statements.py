@@ -1,0 +1,214 @@
+"""The console says what an action destroys or leaves unchanged, and shows names as they are."""
+
+import json
+import re
+from urllib.parse import urlencode
+
+import pytest
+from confluent_kafka import Producer
+from playwright.sync_api import expect
+
+from tests.kbroker.harness.control.clients import TIMEOUT_S
+from tests.kbroker.services.web.serving import SMALL, fetch, started
+
+from .browser import click, shows, submit
+from .test_data_pages import OPTIONS
+
+NO_CONTROL = {"has_control": False}
+MARKS = "each => getComputedStyle(each, '::before').content"
+
+
+@pytest.fixture(scope="module")
+def served():
+    with started("serve", *OPTIONS, "--topic=zips", "--topic=twice") as found:
+        yield found
+
+
+@pytest.fixture
+def config(served):
+    return {"bootstrap.servers": served["KAFKA_BOOTSTRAP_SERVERS"]}
+
+
+def register(served, subject, schema):
+    path = f"/subjects/{subject}/versions"
+    assert fetch(served["SCHEMA_REGISTRY_URL"], path, json.dumps({"schema": schema}))[0] == 200
+
+
+def write(config, topic, *values, key=None):
+    producer = Producer(config)
+    for value in values:
+        producer.produce(topic, value, key)
+    assert producer.flush(TIMEOUT_S) == 0
+
+
+def sent(page, name):
+    """Return a list that collects the arguments of the page's calls of this name."""
+    calls = []
+    page.on("request", lambda r: r.url.endswith(f"/api/{name}") and calls.append(r.post_data_json))
+    return calls
+
+
+def test_the_schemas_topic_is_internal_and_the_questions_say_what_is_lost(page, visit, served):
+    register(served, "kept", '"int"')
+    visit("topics")
+    shows(page, "people")
+    assert "_schemas" not in page.locator("tbody").inner_text()
+    page.get_by_label("Internal topics").check()
+    shows(page, "_schemas internal")
+    click(page, "_schemas", "link")
+    click(page, "Configs", "link")
+    for opener in ("Delete topic", "Empty topic", "Edit cleanup.policy", "Reset cleanup.policy"):
+        click(page, opener)
+        shows(page, "can no longer be decoded", "dialog[open]")
+        click(page, "Cancel")
+
+
+def test_adding_a_user_who_exists_asks_before_it_changes_the_password(page, visit):
+    visit("users")
+    submit(page, "Add user", "Save", user="alice", password="first")
+    shows(page, "aliceSCRAM-SHA-256")
+    calls = sent(page, "users.set")
+    submit(page, "Add user", "Save", user="alice ", password="second")
+    shows(page, "Replace the password of alice?", "dialog[open]:last-of-type")
+    # The second click of a double click on Save may land on the question's button.
+    page.get_by_role("button", name="Replace").dispatch_event("click", {"detail": 2})
+    expect(page.locator("dialog")).to_have_count(1)
+    click(page, "Cancel")
+    assert [each["replace"] for each in calls] == [False]
+
+    submit(page, "Add user", "Save", user="alice", password=" third ")
+    click(page, "Replace")
+    expect(page.locator("dialog")).to_have_count(0)
+    assert (calls[-1]["replace"], calls[-1]["password"]) == (True, " third ")
+    submit(page, "Set the SCRAM-SHA-256 password of alice", "Save", password="fourth")
+    expect(page.locator("dialog")).to_have_count(0)
+
+
+def test_a_known_schema_or_acl_is_reported_as_no_change(page, visit, served):
+    for schema in ('"int"', '"long"'):
+        register(served, "known", schema)
+    visit("schema?subject=known")
+    submit(page, "New version", "Register", schema='"int"')
+    shows(page, "Nothing has changed: this is version 1. The latest is still version 2.", "dialog")
+    page.locator("textarea").fill('"double"')
+    click(page, "Register")
+    shows(page, "Registered version 3", "#toast")
+
+    visit("acls")
+    submit(page, "Add ACL", "Add", principal="User:twice", resource_name="t")
+    shows(page, "User:twice")
+    submit(page, "Add ACL", "Add", principal="User:twice", resource_name="t")
+    shows(page, "Nothing has changed", "dialog")
+
+
+def test_forms_trim_names_and_keep_the_spaces_of_a_key(page, visit, served):
+    acls, records = sent(page, "acls.add"), sent(page, "records.produce")
+    visit("acls")
+    submit(page, "Add ACL", "Add", principal=" User:bob ", host="* ", resource_name="orders ")
+    shows(page, "User:bob")
+    names = [acls[0]["acl"][each] for each in ("principal", "host", "resource_name")]
+    assert names == ["User:bob", "*", "orders"]
+    visit("schemas")
+    submit(page, "Register schema", "Register", subject="typed ", schema='"int"')
+    expect(page).to_have_url(re.compile("subject=typed$"))
+    visit("records?topic=people")
+    submit(page, "Produce record", "Produce", key=" k ", value="v ")
+    shows(page, "1 record")
+    assert records[0]["record"] == [" k ", "v "]
+
+
+def test_spaces_around_a_stored_name_are_marked_and_its_form_keeps_them(
+    page, visit, served, config
+):
+    register(served, "spaced%20", '"int"')
+    visit("schemas?search=spaced")
+    assert page.locator("td .spaces").evaluate(MARKS) == '"␣"'
+    click(page, re.compile("spaced"), "link")
+    expect(page.locator("h1 .spaces")).to_be_visible()
+    submit(page, "New version", "Register", schema='"long"')
+    shows(page, "Registered version 2", "#toast")
+
+    write(config, "twice", "v", key="  k")
+    visit("records?topic=twice")
+    assert page.locator("td[data-title=Key] .spaces").evaluate(MARKS) == '"␣␣"'
+    acl = {"principal": "User:eve", "resource_name": "orders ", "permission": "allow"}
+    page.route("**/api/acls", lambda r: r.fulfill(json=r.fetch().json() | {"rows": [acl]}))
+    visit("acls")
+    expect(page.locator("td[data-title=Name] .spaces")).to_be_visible()
+    page.locator("td button").click()
+    expect(page.locator("dialog .spaces")).to_be_visible()
+
+
+def test_a_quoted_operand_finds_the_text_and_not_the_number(page, visit, config):
+    write(config, "zips", '{"zip":10115}', '{"zip":"10115"}')
+    for operand, offsets in (("10115", ["1", "0"]), ('"10115"', ["1"])):
+        visit(f"records?topic=zips&field=zip&{urlencode({'operand': operand})}")
+        expect(page.locator("td[data-title=Offset]")).to_have_text(offsets)
+
+
+@pytest.mark.parametrize(
+    ("opener", "first_call"), [("Produce again", "records.line"), ("Produce record", "about")]
+)
+def test_a_double_click_opens_one_form(page, visit, config, opener, first_call):
+    write(config, "zips", "not JSON")
+    visit("record?topic=zips&partition=0&offset=0")
+    page.get_by_role("button", name="Produce again").wait_for()
+    calls, held = sent(page, first_call), []
+    page.route("**/api/about", lambda request: held.append(request))
+    page.get_by_role("button", name=opener).dblclick()
+    page.unroute("**/api/about")  # which lets the calls go on
+    page.locator("dialog").first.wait_for()
+    assert (len(calls), page.locator("dialog").count()) == (1, 1)
+    click(page, "Cancel")
+    click(page, opener)
+    expect(page.locator("dialog[open]")).to_have_count(1)
+
+
+def test_an_error_goes_when_the_input_is_corrected(page, visit):
+    visit("topics")
+    submit(page, "Create topic", "Create", topic="no spaces")
+    shows(page, "INVALID_TOPIC", "dialog")
+    page.get_by_label("Name").fill("no-spaces")
+    expect(page.locator("dialog .notice")).to_have_count(0)
+    visit("schemas")
+    submit(page, "Register schema", "Check compatibility", subject="..", schema='"int"')
+    shows(page, "not a subject", "dialog")
+    page.get_by_label("Subject").fill("corrected")
+    expect(page.locator("dialog .notice")).to_have_count(0)
+
+
+def test_without_an_authorizer_the_page_says_how_to_get_one_and_offers_no_form(page):
+    with started("serve", "--listen=127.0.0.1:0", "--console=0") as found:
+        page.goto(found["KBROKER_CONSOLE_URL"])
+        click(page, "Security", "link")
+        shows(page, "authorizer.class.name=")
+        expect(page.get_by_role("button", name="Add ACL")).to_be_hidden()
+
+
+@pytest.mark.full
+def test_after_two_of_three_nodes_are_killed_each_page_says_that_its_figures_are_old(page):
+    options = "--port=0", "--console=0", "--control=0", "--topic=orders:6", SMALL
+    with started("cluster", "start", *options) as found:
+        page.goto(found["KBROKER_CONSOLE_URL"])
+        shows(page, "Offline0")
+        for node in (2, 3):
+            submit(page, f"Kill node {node}", "Kill")
+            expect(page.get_by_role("button", name=f"Start node {node}")).to_be_visible()
+        shows(page, "majority of the controllers is lost")
+        shows(page, "Offlineunknown")
+        shows(page, "(old)", "tbody tr >> nth=2")
+        # Without --control, the page has only the server's word for the dead nodes.
+        page.route("**/api/about", lambda r: r.fulfill(json=r.fetch().json() | NO_CONTROL))
+        page.reload()
+        shows(page, "unreachable", "tbody tr:has-text('(old)') >> nth=2")
+        shows(page, "Offlineunknown")
+        page.unroute("**/api/about")
+        page.reload()
+        click(page, "Topics", "link")
+        shows(page, "Topics", "h1")
+        shows(page, "are old")
+
+        click(page, "Cluster", "link")
+        click(page, "Start node 2")
+        expect(page.locator("main")).not_to_contain_text("majority")
+        expect(page.locator("main")).to_contain_text(re.compile(r"Offline\d"))
