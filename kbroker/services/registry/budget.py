@@ -16,7 +16,6 @@ input, in a thread beside the broker. docs/registry.md#the-budget says what user
 
 from __future__ import annotations
 
-from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
@@ -24,7 +23,7 @@ from typing import TYPE_CHECKING, Final
 from .errors import InvalidSchema
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable, Iterator
+    from collections.abc import Hashable
 
 STEPS_BASE: Final = 600_000
 BYTES_BASE: Final = 16 << 20
@@ -73,14 +72,17 @@ def spend(steps: int, kept_bytes: int = 0) -> None:
         raise TooCostly(f"it is too complex: it expands to over {budget.kept_bytes_max} bytes.")
 
 
-@contextmanager
-def within(budget: Budget | None) -> Iterator[None]:
-    """Count the costs of a block against `budget` alone, or with None, not at all."""
-    token = _current.set(budget)
-    try:
-        yield
-    finally:
-        _current.reset(token)
+class within:
+    """Counts the costs of a block against `budget` alone, or with None, not at all."""
+
+    def __init__(self, budget: Budget | None) -> None:
+        self._budget = budget
+
+    def __enter__(self) -> None:
+        self._token = _current.set(self._budget)
+
+    def __exit__(self, *_: object) -> None:
+        _current.reset(self._token)
 
 
 def pay(part: Budget, key: Hashable) -> None:

@@ -11,7 +11,7 @@ be used.
 from __future__ import annotations
 
 import json
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 from functools import lru_cache
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
@@ -44,7 +44,7 @@ from .schema import NUMBER_MAX, SCHEMA_BYTES_MAX, schema_from
 from .subjects import context_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Sequence
 
     from kbroker.client.record_json.forms import GivenRecord, SchemaName
 
@@ -299,19 +299,12 @@ def _decoded(
     if not is_framed(content, header):
         return None
     schema_id, payload = _split(content, header)
-    with _explained(schema_id):
+    try:
         source = find(schema_id)
         text, variant = decode_payload(source, payload)
-    return Decoded(text, schema_id, variant, source, payload)
-
-
-@contextmanager
-def _explained(schema_id: int | str) -> Iterator[None]:
-    """Turn the failure to decode one record into a ValueError that names the schema."""
-    try:
-        yield
     except Unreachable:
         raise
     except (ValueError, RecursionError, RegistryError) as error:
         reason = (error.reason if isinstance(error, TooCostly) else str(error)).rstrip(".")
         raise ValueError(f"Cannot decode with schema {schema_id}: {reason:.300}.") from error
+    return Decoded(text, schema_id, variant, source, payload)

@@ -19,6 +19,9 @@ LATEST: Final = -1
 NUMBER_MAX: Final = 2**31 - 1  # of ids and versions
 SCHEMA_BYTES_MAX: Final = 1 << 20
 DEPTH_MAX: Final = 100
+# With options, json.loads and json.dumps build one of these for each call.
+_decode_exactly: Final = json.JSONDecoder(parse_float=Decimal, parse_constant=Decimal).decode
+compact_json: Final = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
 
 
 class Reference(NamedTuple):
@@ -101,14 +104,14 @@ def load_json(text: str) -> Any:
 
 def load_exactly(text: str | bytes) -> Any:
     """Parse a record's JSON, with Decimals in place of floats. Raises ValueError."""
+    if isinstance(text, bytes):
+        text = text.decode(json.detect_encoding(text), "surrogatepass")
+    elif text.startswith("\ufeff"):
+        return json.loads(text)  # which explains the byte order mark
     try:
-        return json.loads(text, parse_float=Decimal, parse_constant=Decimal)
+        return _decode_exactly(text)
     except ArithmeticError as error:
         raise ValueError("a number has too large an exponent") from error
-
-
-def compact_json(document: object) -> str:
-    return json.dumps(document, separators=(",", ":"), ensure_ascii=False)
 
 
 def _reference(fields: object) -> Reference:

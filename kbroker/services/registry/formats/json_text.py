@@ -5,32 +5,36 @@ from __future__ import annotations
 import json
 import re
 from decimal import Decimal
+from json.encoder import encode_basestring
 from typing import Any, Final
 
 from kbroker.services.registry.budget import spend
 
-_encode: Final = json.JSONEncoder(ensure_ascii=False).encode  # json.dumps builds one for each call
+_WORDS: Final = {None: "null", True: "true", False: "false"}
 
 
 def print_json(value: Any, *, sort: bool = False) -> str:
     """Print without spaces. A float is printed as Java's double, and a Decimal as BigDecimal."""
-    match value:
-        case str():  # the most common, so it comes first
-            pass
-        case dict():
-            keys = sorted_keys(value) if sort else value
-            pairs = [f"{print_json(key)}:{print_json(value[key], sort=sort)}" for key in keys]
-            return _joined("{", pairs, "}")
-        case list():
-            return _joined("[", [print_json(each, sort=sort) for each in value], "]")
-        case Decimal():
-            return str(value or value.copy_abs())
-        case float() if value and not 1e-3 <= abs(value) < 1e7:
-            mantissa, exponent = f"{Decimal(repr(value)).normalize():E}".split("E")
-            return f"{mantissa}{'' if '.' in mantissa else '.0'}E{int(exponent)}"
-    text = _encode(value)
-    if "\\" not in text:
-        return text
+    if isinstance(value, str):
+        text = encode_basestring(value)
+        return _with_upper_case(text) if "\\" in text else text
+    if type(value) is int:
+        return str(value)
+    if isinstance(value, dict):
+        keys = sorted_keys(value) if sort else value
+        pairs = [f"{print_json(key)}:{print_json(value[key], sort=sort)}" for key in keys]
+        return _joined("{", pairs, "}")
+    if isinstance(value, list):
+        return _joined("[", [print_json(each, sort=sort) for each in value], "]")
+    if isinstance(value, Decimal):
+        return str(value or value.copy_abs())
+    if isinstance(value, float) and value and not 1e-3 <= abs(value) < 1e7:
+        mantissa, exponent = f"{Decimal(repr(value)).normalize():E}".split("E")
+        return f"{mantissa}{'' if '.' in mantissa else '.0'}E{int(exponent)}"
+    return _WORDS[value] if value is None or isinstance(value, bool) else json.dumps(value)
+
+
+def _with_upper_case(text: str) -> str:
     spend(text.count("\\"))
     return re.sub(r"\\(?:u(....)|.)", lambda m: f"\\u{m[1].upper()}" if m[1] else m[0], text)
 
@@ -41,5 +45,6 @@ def sorted_keys(fields: dict[str, Any]) -> list[str]:
 
 
 def _joined(opening: str, items: list[str], closing: str) -> str:
-    spend(sum(map(len, items)) // 512)  # each level of nesting copies them
-    return f"{opening}{','.join(items)}{closing}"
+    if len(text := ",".join(items)) >= 512:
+        spend(sum(map(len, items)) // 512)  # each level of nesting copies them
+    return f"{opening}{text}{closing}"

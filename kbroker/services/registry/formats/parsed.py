@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from enum import Enum, auto
+from enum import IntEnum, auto
 from typing import TYPE_CHECKING, NamedTuple, Protocol, Self, TypeAlias
 
 if TYPE_CHECKING:
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 Imports: TypeAlias = tuple[tuple[str, str], ...]
 
 
-class Mode(Enum):
+class Mode(IntEnum):
     """How strictly a parser checks a schema."""
 
     NEW = auto()  # as Confluent's registry checks a schema that is being registered

@@ -1,7 +1,7 @@
 """Writes a JSON value as Avro.
 
-The library writes the primitive types. Its writer of whole values is not used, because it ignores
-defaults and a decimal's scale, cannot be told a union's branch, and names no field in its errors.
+The writers of `avro` and `fastavro` do not serve: they cannot be given a budget, and take values
+that do not fit, such as 1.5 for a long, or a decimal of another scale.
 
 If several branches of a union fit, it prefers int or long for 5, double for 5.0, a string or an
 enum for text, and a record for an object, even one that looks like a choice of branch.
@@ -14,13 +14,10 @@ branch as bytes, and one that could be misread is refused. A JSON number is alwa
 
 from __future__ import annotations
 
-import io
 import math
 import re
 from decimal import Decimal
 from typing import TYPE_CHECKING, Final
-
-from avro.io import BinaryEncoder
 
 from kbroker.services.registry.budget import spend
 from kbroker.services.registry.formats.misfit import (
@@ -32,10 +29,12 @@ from kbroker.services.registry.formats.misfit import (
     steps,
 )
 from kbroker.services.registry.formats.number_text import NOT_FINITE
+from kbroker.storage.record.varint import append_varint
 
 from .logical import (
-    TEMPORAL,
+    REALS,
     decimal_bytes,
+    logical_type,
     named_decimal_form,
     raw_decimal_problem,
     temporal_number,
@@ -59,124 +58,118 @@ _UUID: Final = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 class Writer:
     """Writes one value."""
 
-    def __init__(
-        self, logical_type: Callable[[Type], str | None], unions: Unions, variant: Variant
-    ) -> None:
-        self._logical_type = logical_type
+    def __init__(self, unions: Unions, variant: Variant) -> None:
         self._unions = unions
         self._branches = variant.branches
         self._decimals = variant.decimals
         self._converted_count = 0  # of numbers such as 5.0 that were written as whole numbers
         self._unmet = dict.fromkeys(variant.branches)  # or a mistyped pointer would be ignored
-        self._stream = io.BytesIO()
-        self._encoder = BinaryEncoder(self._stream)
+        self._out = bytearray()
         # A default in a schema has the form of the underlying type, whatever its logical type.
         self._is_in_default = False
 
     def encode(self, root: Type, value: object) -> bytes:
         """Return the payload. Raises Misfit or TooCostly."""
         if root.kind == "bytes":  # serializers write these without a length
-            self._stream.write(self._content(root, self._logical_type(root), value, None))
+            self._out += self._content(root, value, None)
         else:
             self._write(root, value, None)
         if self._unmet:
             place = shown(next(iter(self._unmet)))
             raise Misfit(None, f"has no union at {place}, for which a branch is given")
-        return self._stream.getvalue()
+        return bytes(self._out)
 
     def _write(self, node: Type, value: object, path: Path) -> None:
         spend(3)
-        logical = None if self._is_in_default else self._logical_type(node)
-        match node.kind, value:
-            case "union", _:
-                self._write_union(node, value, path)
-            case "null", None:
-                pass
-            case "boolean", bool(flag):
-                self._encoder.write_boolean(flag)
-            case "int" | "long", str(text) if logical in TEMPORAL:
-                self._write_integer(node, temporal_number(logical, text, path), path)
-            case "int" | "long", _:
-                self._write_integer(node, value, path)
-            case "float" | "double", _:
-                self._write_real(node, value, path)
-            case "string", str(text):
-                self._write_string(text, logical, path)
-            case "bytes" | "fixed", _:
-                self._write_bytes(node, self._content(node, logical, value, path), path)
-            case "enum", _:
-                self._write_symbol(node, value, path)
-            case "record", dict(fields):
-                self._write_record(node, fields, path)
-            case ("array", list()) | ("map", dict()):
-                self._write_items(node, value, path)
-            case _:
-                raise must_be(path, _EXPECTED[node.kind], value)
+        _WRITE[node.kind](self, node, value, path)
+
+    def _logical_type(self, node: Type) -> str | None:
+        return None if self._is_in_default else logical_type(node)
+
+    def _write_null(self, node: Type, value: object, path: Path) -> None:
+        if value is not None:
+            raise must_be(path, "null", value)
+
+    def _write_boolean(self, node: Type, value: object, path: Path) -> None:
+        if not isinstance(value, bool):
+            raise must_be(path, "true or false", value)
+        self._out.append(value)
 
     def _write_integer(self, node: Type, value: object, path: Path) -> None:
+        if isinstance(value, str) and (logical := self._logical_type(node)):
+            value = temporal_number(logical, value, path)
         limit = 2**31 if node.kind == "int" else 2**63
         number = value if type(value) is int else _whole(value, path)
         if not -limit <= number < limit:
             raise must_be(path, f"from {-limit} to {limit - 1}", value)
         self._converted_count += number is not value
-        self._encoder.write_long(int(number))
+        append_varint(self._out, int(number))
 
     def _write_real(self, node: Type, value: object, path: Path) -> None:
         is_number = type(value) in (int, float, Decimal)
         if not is_number and value not in NOT_FINITE:
             raise must_be(path, "a number", value)
-        write = self._encoder.write_float if node.kind == "float" else self._encoder.write_double
         try:
             number = float(str(value))
             if math.isinf(number) and type(value) in (int, Decimal):
                 raise OverflowError
-            write(number)
+            self._out += REALS[node.kind].pack(number)
         except OverflowError:
             raise Misfit(path, f"is too large for a {node.kind}") from None
 
-    def _write_string(self, text: str, logical: str | None, path: Path) -> None:
-        if logical == "uuid" and not _UUID.fullmatch(text):
-            raise must_be(path, "a UUID", text)
-        spend(0, len(text))
+    def _write_string(self, node: Type, value: object, path: Path) -> None:
+        if not isinstance(value, str):
+            raise must_be(path, "a string", value)
+        if node.properties and self._logical_type(node) == "uuid" and not _UUID.fullmatch(value):
+            raise must_be(path, "a UUID", value)
+        spend(0, len(value))
         try:
-            self._encoder.write_utf8(text)
+            content = value.encode()
         except UnicodeEncodeError:
             raise Misfit(path, "contains half of a surrogate pair") from None
+        append_varint(self._out, len(content))
+        self._out += content
 
-    def _content(self, node: Type, logical: str | None, value: object, path: Path) -> bytes:
+    def _content(self, node: Type, value: object, path: Path) -> bytes:
         """Convert the value of a `bytes` or a `fixed`."""
-        if logical == "decimal":
+        if self._logical_type(node) == "decimal":
             return _decimal(node, value, self._decimals, path)
         return _bytes(value, path)
 
-    def _write_bytes(self, node: Type, content: bytes, path: Path) -> None:
+    def _write_bytes(self, node: Type, value: object, path: Path) -> None:
+        self._write_content(node, self._content(node, value, path), path)
+
+    def _write_content(self, node: Type, content: bytes, path: Path) -> None:
         spend(0, len(content))
         if node.kind == "bytes":
-            self._encoder.write_bytes(content)
-        elif len(content) == node.size:
-            self._encoder.write(content)
-        else:
+            append_varint(self._out, len(content))
+        elif len(content) != node.size:
             raise Misfit(path, f"must have {node.size} bytes, not {len(content)}")
+        self._out += content
 
     def _write_symbol(self, node: Type, value: object, path: Path) -> None:
         spend(len(node.symbols) // 64)
         if not isinstance(value, str) or value not in node.symbols:
             raise must_be(path, f"one of {_listed(node.symbols)}", value)
-        self._encoder.write_long(node.symbols.index(value))
+        append_varint(self._out, node.symbols.index(value))
 
-    def _write_record(self, node: Type, fields: dict[str, object], path: Path) -> None:
-        spend((len(node.fields) + len(fields)) // 8)
-        names = dict.fromkeys(each.name for each in node.fields)
-        for name in () if self._is_in_default else fields:
-            if name not in names:
-                raise UnknownField(path, name, names)
-        for each in node.fields:
-            if each.name in fields:
-                self._write(each.type, fields[each.name], (path, each.name))
-            elif each.default is NO_DEFAULT:
-                raise Misfit((path, each.name), "is missing, and has no default")
-            else:
-                self._write_default(each.type, each.default, (path, each.name))
+    def _write_record(self, node: Type, fields: object, path: Path) -> None:
+        if not isinstance(fields, dict):
+            raise must_be(path, "an object", fields)
+        names, step_count = node.field_names, (len(node.fields) + len(fields)) // 8
+        try:
+            if not (fields.keys() <= names.keys() or self._is_in_default):
+                raise UnknownField(path, next(each for each in fields if each not in names), names)
+            for each in node.fields:
+                if (name := each.name) in fields:
+                    step_count += 3  # as `_write` would, whose calls take a third of the time
+                    _WRITE[each.type.kind](self, each.type, fields[name], (path, name))
+                elif each.default is NO_DEFAULT:
+                    raise Misfit((path, name), "is missing, and has no default")
+                else:
+                    self._write_default(each.type, each.default, (path, name))
+        finally:
+            spend(step_count)
 
     def _write_default(self, node: Type, default: object, path: Path) -> None:
         was_in_default, self._is_in_default = self._is_in_default, True
@@ -188,22 +181,24 @@ class Writer:
             self._is_in_default = was_in_default
 
     def _write_items(self, node: Type, items: object, path: Path) -> None:
-        assert isinstance(items, list | dict)
+        if not isinstance(items, dict if node.kind == "map" else list):
+            raise must_be(path, "an object" if node.kind == "map" else "a list", items)
+        assert isinstance(items, (list, dict))
         if items:
-            self._encoder.write_long(len(items))
+            append_varint(self._out, len(items))
         for step, item in items.items() if isinstance(items, dict) else enumerate(items):
             if isinstance(step, str):
-                self._write_string(step, None, (path, step))
+                self._write_string(node, step, (path, step))
             self._write(node.members[0], item, (path, step))
-        self._encoder.write_long(0)
+        self._out.append(0)
 
     def _write_union(self, union: Type, value: object, path: Path) -> None:
-        start, converted_count, failures = self._stream.tell(), self._converted_count, []
+        start, converted_count, failures = len(self._out), self._converted_count, []
         attempts, second_best = self._attempts(union, value, path), b""
         for index, content in attempts:
             is_named = content is not value
             try:
-                self._encoder.write_long(index)
+                append_varint(self._out, index)
                 branch = union.members[index]
                 if is_named and isinstance(content, str):
                     self._write_named_text(branch, content, path)
@@ -219,24 +214,22 @@ class Writer:
                 if self._converted_count == converted_count or is_named or len(attempts) == 1:
                     return
                 # It has 5.0 where it needs a whole number. A later branch may take that as it is.
-                self._stream.seek(start)
-                second_best = second_best or self._stream.read()
+                second_best = second_best or bytes(self._out[start:])
                 spend(1 + len(second_best) // 4096)
             self._converted_count = converted_count
-            self._stream.seek(start)
-            self._stream.truncate()
+            del self._out[start:]
         if second_best:
             self._converted_count += 1
-            self._stream.write(second_best)
+            self._out += second_best
         elif failures:
             raise max(failures, key=lambda each: each[0])[1]
         else:
             raise must_be(path, f"one of the types {_branch_names(union)}", value)
 
     def _write_named_text(self, branch: Type, text: str, path: Path) -> None:
-        if self._decimals is None and self._logical_type(branch) == "decimal":
+        if self._decimals is None and logical_type(branch) == "decimal":
             content = _decimal(branch, text, named_decimal_form(branch, text, path), path)
-            self._write_bytes(branch, content, path)
+            self._write_content(branch, content, path)
         else:
             self._write(branch, text, path)
 
@@ -259,13 +252,17 @@ class Writer:
         return attempts
 
 
-_EXPECTED: Final = {
-    "null": "null",
-    "boolean": "true or false",
-    "string": "a string",
-    "record": "an object",
-    "map": "an object",
-    "array": "a list",
+_WRITE: Final[dict[str, Callable[[Writer, Type, object, Path], None]]] = {
+    "null": Writer._write_null,
+    "boolean": Writer._write_boolean,
+    **dict.fromkeys(("int", "long"), Writer._write_integer),
+    **dict.fromkeys(REALS, Writer._write_real),
+    "string": Writer._write_string,
+    **dict.fromkeys(("bytes", "fixed"), Writer._write_bytes),
+    "enum": Writer._write_symbol,
+    "record": Writer._write_record,
+    **dict.fromkeys(("array", "map"), Writer._write_items),
+    "union": Writer._write_union,
 }
 
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import math
 import re
+import struct
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from typing import TYPE_CHECKING, Final
@@ -17,6 +19,7 @@ if TYPE_CHECKING:
 
     from .model import Type
 
+REALS: Final = {"float": struct.Struct("<f"), "double": struct.Struct("<d")}
 # The underlying type of each, and its digits after the second.
 TEMPORAL: Final = {
     "date": ("int", 0),
@@ -35,6 +38,8 @@ _EXAMPLES: Final = {
     "local-timestamp": 'a time without a zone, such as "2024-05-31T13:45:00"',
 }
 _EPOCH: Final = datetime(1970, 1, 1)
+_UTC_EPOCH: Final = _EPOCH.replace(tzinfo=UTC)
+_SECOND: Final = timedelta(seconds=1)
 _DATE: Final = "[0-9]{4}-[0-9]{2}-[0-9]{2}"
 _TIME: Final = "[0-9]{2}:[0-9]{2}(:[0-9]{2}([.,][0-9]+)?)?(Z|[-+][0-9]{2}(:?[0-9]{2}){0,2})?"
 # Python takes more. It reads "1000" as ten o'clock, and some milliseconds as a day in 1701.
@@ -47,6 +52,23 @@ _BYTES_HINT: Final = (
 _FLOAT_DIGITS: Final = 15  # that survive the conversion of any decimal number to a float
 
 
+def logical_type(node: Type) -> str | None:
+    """Return a type's logical type, if it is valid and gives its values another form."""
+    logical = node.properties.get("logicalType")
+    if not isinstance(logical, str):
+        return None
+    if logical == "decimal" and node.kind in ("bytes", "fixed"):
+        precision, scale = node.properties.get("precision"), node.properties.get("scale", 0)
+        if not isinstance(precision, int) or not isinstance(scale, int):
+            return None
+        most = (
+            2**31 - 1 if node.kind == "bytes" else math.log10(2) * (8 * min(node.size, 2**31) - 1)
+        )
+        return logical if 0 < precision <= most and 0 <= scale <= precision else None
+    underlying = "string" if logical == "uuid" else TEMPORAL.get(logical, ("",))[0]
+    return logical if node.kind == underlying else None
+
+
 def temporal_number(logical: str, text: str, path: Path) -> int:
     """Convert ISO 8601 text to days, or to fractions of a second. Raises Misfit."""
     family, digits = logical.rpartition("-")[0] or logical, TEMPORAL[logical][1]
@@ -55,7 +77,7 @@ def temporal_number(logical: str, text: str, path: Path) -> int:
     # Python would drop the digits after the sixth.
     fraction = found[1].rstrip("0") if (found := _FRACTION.search(text)) else ""
     try:
-        elapsed = _since_epoch(family, _FRACTION.sub("", text, count=1))
+        elapsed = _since_epoch(family, text.replace(found[0], "", 1) if found else text)
     except (ValueError, TypeError):  # the latter if the zone is missing, or should be
         raise must_be(path, _EXAMPLES[family], text) from None
     if family == "date":
@@ -63,7 +85,7 @@ def temporal_number(logical: str, text: str, path: Path) -> int:
     if len(fraction) > digits:
         raise Misfit(path, f"is more precise than {logical} can store")
     unit: int = 10**digits
-    return elapsed // timedelta(seconds=1) * unit + int(fraction.ljust(digits, "0"))
+    return elapsed // _SECOND * unit + int(fraction.ljust(digits, "0"))
 
 
 def temporal_json(logical: str, number: int) -> str | int:
@@ -77,11 +99,11 @@ def temporal_json(logical: str, number: int) -> str | int:
     try:
         if family == "date":
             return (_EPOCH.date() + timedelta(days=number)).isoformat()
-        moment = _EPOCH + timedelta(microseconds=number * 10 ** (6 - digits))
+        moment = _EPOCH + timedelta(0, 0, number * 10 ** (6 - digits))
     except OverflowError:  # such as the largest long, which often stands for "never"
         return number
     if family == "timestamp":
-        return moment.replace(tzinfo=UTC).isoformat()
+        return f"{moment.isoformat()}+00:00"
     return moment.time().isoformat() if moment.date() == _EPOCH.date() else number
 
 
@@ -90,8 +112,7 @@ def _since_epoch(family: str, text: str) -> timedelta:
         return date.fromisoformat(text) - _EPOCH.date()
     if family == "time":
         return datetime.combine(_EPOCH, time.fromisoformat(text)) - _EPOCH
-    epoch = _EPOCH.replace(tzinfo=UTC) if family == "timestamp" else _EPOCH
-    return datetime.fromisoformat(text) - epoch
+    return datetime.fromisoformat(text) - (_UTC_EPOCH if family == "timestamp" else _EPOCH)
 
 
 def decimal_bytes(node: Type, value: object, path: Path) -> bytes:

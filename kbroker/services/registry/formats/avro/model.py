@@ -36,6 +36,7 @@ class Type:
     properties: Fields = field(default_factory=dict)
     members: list[Type] = field(default_factory=list)  # a union's branches, or the element type
     fields: list[Field] = field(default_factory=list)
+    field_names: dict[str, None] = field(default_factory=dict)
     symbols: list[str] = field(default_factory=list)
     default: str | None = None  # of an enum
     size: int = 0
@@ -142,6 +143,7 @@ class Parser:
             inner = outer if found.is_error and not self._errors_have_namespaces else namespace
             found.fields = [self._field(each, inner) for each in _get(node, "fields", list)]
             _check_unique([each.name for each in found.fields], "field")
+            found.field_names = dict.fromkeys(each.name for each in found.fields)
         elif found.kind == "enum":
             self._read_symbols(node, found)
         else:

@@ -8,11 +8,9 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.services.registry.budget import spend
 
-from .logical import TEMPORAL
+from .logical import TEMPORAL, logical_type
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from .model import Type
 
 _FRACTIONAL: Final = (("double",), ("float",), ("decimal",))
@@ -39,8 +37,7 @@ def branch_name(branch: Type) -> str:
 class Unions:
     """Finds branches in the unions of one schema."""
 
-    def __init__(self, logical_type: Callable[[Type], str | None]) -> None:
-        self._logical_type = logical_type
+    def __init__(self) -> None:
         self._candidates: dict[tuple[Type, type], list[int]] = {}
         self._indexes: dict[Type, dict[str, int]] = {}
 
@@ -48,7 +45,7 @@ class Unions:
         """List the branches that take values of this JSON type, in the order to try them."""
         key = union, type(value)
         if (found := self._candidates.get(key)) is None:
-            kinds = [self._kind(each) for each in union.members]
+            kinds = [_kind(each) for each in union.members]
             found = self._candidates[key] = [
                 index
                 for group in _PREFERENCES[type(value)]
@@ -80,12 +77,7 @@ class Unions:
             return False
         return self.candidates(union, value)[:1] == [index]
 
-    def _kind(self, branch: Type) -> str:
-        logical = self._logical_type(branch)
-        return (
-            "temporal"
-            if logical in TEMPORAL
-            else "decimal"
-            if logical == "decimal"
-            else branch.kind
-        )
+
+def _kind(branch: Type) -> str:
+    logical = logical_type(branch)
+    return "temporal" if logical in TEMPORAL else "decimal" if logical == "decimal" else branch.kind

@@ -1,14 +1,14 @@
 """The keywords of JSON Schema that depend on whether a subschema holds, which may be unknown.
 
 A keyword that is not checked cannot count as satisfied, because `not` or `oneOf` would make a
-refusal of that. It yields a Doubt, and any other error is certain. Most of the library's keywords
+refusal of that. It yields DOUBT, and any other error is certain. Most of the library's keywords
 pass on what their subschemas yield. This module replaces the others, with Kleene's logic: a verdict
 is True, False or None.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from jsonschema.exceptions import ValidationError
 
@@ -17,57 +17,53 @@ from kbroker.services.registry.budget import spend
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from .references import Places
+    from .subschema import Subschema
 
-
-class Doubt(ValidationError):  # type: ignore[misc]  # mypy skips jsonschema's types
-    """Whether the value is valid depends on a keyword that is not checked."""
-
-    def __init__(self) -> None:
-        super().__init__("")
+# Whether the value is valid depends on a keyword that is not checked.
+DOUBT: Final = object()
 
 
 def certain(errors: Iterable[Any]) -> Iterator[Any]:
-    return (each for each in errors if not isinstance(each, Doubt))
+    return (each for each in errors if each is not DOUBT)
 
 
 def unchecked(*_: object) -> Iterator[Any]:
-    yield Doubt()
+    yield DOUBT
 
 
 def perhaps(errors: Iterable[Any]) -> Iterator[Any]:
-    """Weaken the errors of a subschema that may not apply to a Doubt."""
+    """Weaken the errors of a subschema that may not apply to a doubt."""
     if _verdict(errors) is not True:
-        yield Doubt()
+        yield DOUBT
 
 
-def check_not(validator: Any, rule: Any, value: object, _: Any) -> Iterator[Any]:
+def check_not(validator: Subschema, rule: Any, value: object, _: Any) -> Iterator[Any]:
     if (holds := _verdict(validator.descend(value, rule))) is not False:
-        yield ValidationError("") if holds else Doubt()
+        yield ValidationError("") if holds else DOUBT
 
 
-def check_any_of(validator: Any, options: Any, value: object, _: Any) -> Iterator[Any]:
+def check_any_of(validator: Subschema, options: Any, value: object, _: Any) -> Iterator[Any]:
     reasons: list[Any] = []
     is_possible = False
     for holds in _verdicts(validator, options, value, reasons):
         if holds:
             return
         is_possible |= holds is None
-    yield Doubt() if is_possible else ValidationError("", context=reasons)
+    yield DOUBT if is_possible else ValidationError("", context=reasons)
 
 
-def check_one_of(validator: Any, options: Any, value: object, _: Any) -> Iterator[Any]:
+def check_one_of(validator: Subschema, options: Any, value: object, _: Any) -> Iterator[Any]:
     reasons: list[Any] = []
     verdicts = list(_verdicts(validator, options, value, reasons))
     if verdicts.count(True) > 1:
         yield ValidationError("")
     elif None in verdicts:
-        yield Doubt()
+        yield DOUBT
     elif True not in verdicts:
         yield ValidationError("", context=reasons)
 
 
-def check_if(validator: Any, condition: Any, value: object, schema: Any) -> Iterator[Any]:
+def check_if(validator: Subschema, condition: Any, value: object, schema: Any) -> Iterator[Any]:
     def branch(name: str) -> Iterator[Any]:
         if name in schema:
             yield from validator.descend(value, schema[name])
@@ -78,13 +74,13 @@ def check_if(validator: Any, condition: Any, value: object, schema: Any) -> Iter
     errors = list(branch("then"))
     verdicts = {_verdict(errors), _verdict(branch("else"))}
     if verdicts != {True}:
-        yield from errors if verdicts == {False} else [Doubt()]
+        yield from errors if verdicts == {False} else [DOUBT]
 
 
-def check_contains(validator: Any, rule: Any, value: object, schema: Any) -> Iterator[Any]:
+def check_contains(validator: Subschema, rule: Any, value: object, schema: Any) -> Iterator[Any]:
     if not isinstance(value, list):
         return
-    limits = schema if "unevaluatedItems" in validator.VALIDATORS else {}  # since draft 2019
+    limits = schema if "unevaluatedItems" in validator.keywords else {}  # since draft 2019
     least, most = limits.get("minContains", 1), limits.get("maxContains", len(value))
     sure_count = possible_count = 0
     for item in value:
@@ -100,33 +96,29 @@ def check_contains(validator: Any, rule: Any, value: object, schema: Any) -> Ite
     elif possible_count < least:
         yield ValidationError("")
     elif sure_count < least or possible_count > most:
-        yield Doubt()
+        yield DOUBT
 
 
 def check_unevaluated(
-    places: Places, kind: type[Any], validator: Any, rule: Any, value: Any, schema: Any
+    kind: type[Any], validator: Subschema, rule: Any, value: Any, schema: Any
 ) -> Iterator[Any]:
     """Check `unevaluatedProperties` if `kind` is dict, and `unevaluatedItems` if it is list."""
     if not isinstance(value, kind):
         return
     others = {k: v for k, v in schema.items() if k != _unevaluated_keyword(value)}
     is_sure_by_step: dict[str | int, bool] = {}
-    for step, is_sure in _evaluated(places, validator, others, value):
+    for step, is_sure in _evaluated(validator, others, value):
         is_sure_by_step[step] = is_sure or is_sure_by_step.get(step, False)
     for step in _steps(value):
         if step not in is_sure_by_step and rule is False:
             yield ValidationError("")
             return
-        errors = validator.descend(value[step], rule, path=step)
-        if step not in is_sure_by_step:
-            yield from errors
-        elif not is_sure_by_step[step]:
-            yield from perhaps(errors)
+        if not is_sure_by_step.get(step):
+            errors = validator.descend(value[step], rule, path=step)
+            yield from perhaps(errors) if step in is_sure_by_step else errors
 
 
-def _evaluated(
-    places: Places, validator: Any, schema: Any, value: Any
-) -> Iterator[tuple[str | int, bool]]:
+def _evaluated(validator: Subschema, schema: Any, value: Any) -> Iterator[tuple[str | int, bool]]:
     """Yield the names or indexes that a schema may evaluate, each with whether it surely does."""
     if not isinstance(schema, dict):
         return
@@ -136,23 +128,29 @@ def _evaluated(
     elif isinstance(items := schema.get("items"), list):  # as before draft 2020
         listed, rest = range(len(items)), ["additionalItems"]
     else:
-        first = schema.get("prefixItems", ()) if "prefixItems" in validator.VALIDATORS else ()
+        first = schema.get("prefixItems", ()) if "prefixItems" in validator.keywords else ()
         listed, rest = range(len(first)), ["items"]
     takes_all = any(each in schema for each in (*rest, _unevaluated_keyword(value)))
     yield from ((step, True) for step in _steps(value) if takes_all or step in listed)
     for index, item in enumerate(value) if isinstance(value, list) and "contains" in schema else ():
         if (holds := _verdict(validator.descend(item, schema["contains"]))) is not False:
             yield index, bool(holds)
-    for there, target in places.targets(validator, schema):
-        yield from _evaluated(places, there, target, value)
+    for keyword in ("$ref", "$dynamicRef", "$recursiveRef"):
+        if keyword in schema and keyword in validator.keywords:
+            spend(3)
+            if keyword == "$recursiveRef":
+                there = validator.resolve_dynamic(None)
+            else:
+                there = validator.resolve(schema[keyword])
+            yield from _evaluated(there, there.schema, value)
     for subschema, applies in _in_place(validator, schema, value):
         if applies is not False and isinstance(subschema, dict):
-            there = places.enter(validator, subschema)
-            for step, is_sure in _evaluated(places, there, subschema, value):
+            there = validator.enter(subschema)
+            for step, is_sure in _evaluated(there, subschema, value):
                 yield step, is_sure and bool(applies)
 
 
-def _in_place(validator: Any, schema: Any, value: Any) -> Iterator[tuple[Any, bool | None]]:
+def _in_place(validator: Subschema, schema: Any, value: Any) -> Iterator[tuple[Any, bool | None]]:
     """Yield the subschemas for the same value, each with whether its evaluations count.
 
     One that must hold counts without a verdict, since the value is refused anyway if it fails.
@@ -178,7 +176,7 @@ def _steps(value: dict[str, object] | list[object]) -> Iterable[str | int]:
 
 
 def _verdicts(
-    validator: Any, options: Any, value: object, reasons: list[Any]
+    validator: Subschema, options: Any, value: object, reasons: list[Any]
 ) -> Iterator[bool | None]:
     """Yield the verdict of each option, and add its certain errors to `reasons`."""
     for index, option in enumerate(options):
@@ -190,7 +188,7 @@ def _verdicts(
 def _verdict(errors: Iterable[Any]) -> bool | None:
     holds: bool | None = True
     for error in errors:
-        if not isinstance(error, Doubt):
+        if error is not DOUBT:
             return False
         holds = None
     return holds

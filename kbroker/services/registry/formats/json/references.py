@@ -3,21 +3,15 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urljoin
 
 from jsonschema.validators import SPECIFICATIONS
 from referencing import Specification
 from referencing.exceptions import Unresolvable
-from referencing.jsonschema import (
-    DRAFT4,
-    DRAFT6,
-    DRAFT7,
-    DRAFT201909,
-    DRAFT202012,
-    lookup_recursive_ref,
-)
+from referencing.jsonschema import DRAFT4, DRAFT6, DRAFT7, DRAFT201909, DRAFT202012
 
 from kbroker.services.registry.budget import spend
 
@@ -30,6 +24,7 @@ _DIALECTS: Final = {4: DRAFT4, 6: DRAFT6, 7: DRAFT7, 2019: DRAFT201909, 2020: DR
 _DRAFT_URL: Final = (
     r"https?://json-schema\.org/(?:draft-0([467])/|draft/(2019|2020)-\d\d/)?schema#?"
 )
+_DYNAMIC_SCOPES_MAX: Final = 8  # in the identity of a scope
 # The library lets Python's own errors through when a schema has an unexpected shape.
 _MALFORMED: Final = (TypeError, AttributeError, ValueError)
 
@@ -49,65 +44,46 @@ class Scope:
     draft: int
     uri_length: int  # no URI in the schema or its references is longer
 
+    def at(self, resolver: Any) -> Scope:
+        return Scope(resolver, self.draft, self.uri_length)
+
+    def identity(self) -> tuple[str, ...] | None:
+        """Return the URIs that decide what a reference means here, or None if they are many."""
+        outer = [uri for uri, _ in islice(self.resolver.dynamic_scope(), _DYNAMIC_SCOPES_MAX)]
+        # The library has no public name for the base.
+        return (self.resolver._base_uri, *outer) if len(outer) < _DYNAMIC_SCOPES_MAX else None
+
+    def enter_strictly(self, child: Any) -> Scope:
+        """Enter a subschema that is applied, and so must not be malformed."""
+        return self.at(self.resolver.in_subresource(_DIALECTS[self.draft].create_resource(child)))
+
     def enter(self, child: Any) -> Scope:
         """Return the scope of a subschema, which may have an id of its own."""
         resolver = self.resolver.in_subresource(_SPECIFICATIONS[self.draft].create_resource(child))
         if resolver is self.resolver:
             return self
-        _spend_on_uri(self.uri_length)
-        return replace(self, resolver=resolver)
+        spend(*_uri_cost(self.uri_length))
+        return self.at(resolver)
+
+    def cost_of(self, reference: str) -> tuple[int, int]:
+        """Return the steps and bytes that `resolve` spends."""
+        segments = reference.partition("#")[2].count("/")
+        steps, kept_bytes = (0, 0) if reference.startswith("#") else _uri_cost(self.uri_length)
+        if not segments:  # a dynamic anchor is searched in each scope that led here
+            steps += 2 * sum(1 for _ in self.resolver.dynamic_scope())
+        return steps + 8 + segments * (2 + segments // 8 + self.uri_length // 32), kept_bytes
 
     def resolve(self, reference: str) -> tuple[Any, Scope] | None:
         """Return the target and its scope, or None if there is none."""
-        segments = reference.partition("#")[2].count("/")
-        spend(8 + segments * (2 + segments // 8 + self.uri_length // 32))
-        if not reference.startswith("#"):
-            _spend_on_uri(self.uri_length)
-        if not segments:  # a dynamic anchor is searched in each scope that led here
-            spend(2 * sum(1 for _ in self.resolver.dynamic_scope()))
+        spend(*self.cost_of(reference))
         # Confluent lets `$defs` stand for `definitions`.
         for each in (reference, reference.replace("#/$defs/", "#/definitions/")):
             try:
                 found = self.resolver.lookup(each)
             except (Unresolvable, *_MALFORMED):
                 continue
-            return found.contents, replace(self, resolver=found.resolver)
+            return found.contents, self.at(found.resolver)
         return None
-
-
-class Places:
-    """Moves a validator of the library `jsonschema` through the schema whose scope is `root`.
-
-    The library offers a keyword no public way to its place in the schema.
-    """
-
-    def __init__(self, root: Scope) -> None:
-        self._root = root
-
-    def resolve(self, validator: Any, reference: str) -> tuple[Any, Any]:
-        """Return a reference's target and its resolver. Raises ValueError if there is none."""
-        if (found := self._scope(validator).resolve(reference)) is None:
-            raise ValueError(f"the schema's $ref '{reference}' cannot be resolved")
-        return found[0], found[1].resolver
-
-    def enter(self, validator: Any, child: Any) -> Any:
-        """Return the validator for a subschema."""
-        return validator.evolve(_resolver=self._scope(validator).enter(child).resolver)
-
-    def targets(self, validator: Any, schema: Any) -> Iterator[tuple[Any, Any]]:
-        """Yield a validator and a schema for each reference that a schema has in its draft."""
-        for keyword in ("$ref", "$dynamicRef", "$recursiveRef"):
-            if keyword not in schema or keyword not in validator.VALIDATORS:
-                continue
-            if keyword == "$recursiveRef":
-                found = lookup_recursive_ref(validator._resolver)
-                target, resolver = found.contents, found.resolver
-            else:
-                target, resolver = self.resolve(validator, schema[keyword])
-            yield validator.evolve(_resolver=resolver), target
-
-    def _scope(self, validator: Any) -> Scope:
-        return replace(self._root, resolver=validator._resolver)
 
 
 def root_scope(document: Any, imports: dict[str, Any]) -> Scope:
@@ -121,7 +97,7 @@ def root_scope(document: Any, imports: dict[str, Any]) -> Scope:
     own_length = _measure_ids(document, 0, ids)
     lengths = [_measure_ids(each, own_length + len(name), ids) for name, each in imports.items()]
     for length in (*ids, *lengths):
-        _spend_on_uri(length)
+        spend(*_uri_cost(length))
     root = resource(document)
     base = root.id() or ""
     resources = [(name, resource(each)) for name, each in imports.items()]
@@ -143,8 +119,8 @@ def _measure_ids(node: Any, base_length: int, ids: list[int]) -> int:
     return max((_measure_ids(each, base_length, ids) for each in children), default=base_length)
 
 
-def _spend_on_uri(length: int) -> None:
-    spend(8 + length // 32, length)
+def _uri_cost(length: int) -> tuple[int, int]:
+    return 8 + length // 32, length
 
 
 def _tolerant(dialect: Specification[Any]) -> Specification[Any]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from decimal import Decimal
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from kbroker.services.registry.formats.json_text import print_json
 from kbroker.services.registry.formats.misfit import Misfit, shown
@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     from kbroker.services.registry.formats.misfit import Path
     from kbroker.services.registry.formats.parsed import Imports, Variant
 
+_EXACT: Final = frozenset((str, int, bool))
+
 
 class JsonSchema:
     """See `Parsed`."""
@@ -37,9 +39,7 @@ class JsonSchema:
         except (TypeError, AttributeError) as error:  # such as a nested $schema that is no string
             raise ValueError(f"it is not a JSON Schema: {error}") from error
         self._scope = scope
-        self._has_name_patterns = any(
-            "patternProperties" in each for each in (self.text, *dict(imports).values())
-        )
+        self._texts = [self.text, *dict(imports).values()]
         loader = Loader(scope.draft, is_strict=mode is not Mode.STORED)
         self._root = loader.load(self._document, scope)
 
@@ -63,21 +63,23 @@ class JsonSchema:
 
     @cached_property
     def _validator(self) -> Validator:
-        return Validator(self._document, self._scope, has_name_patterns=self._has_name_patterns)
+        return Validator(self._document, self._scope, self._texts)
 
 
 def _exact(value: object, path: Path) -> object:
     """Replace floats with Decimals. Raises Misfit for what JSON cannot express."""
-    match value:
-        case dict():
-            return {name: _exact(each, (path, name)) for name, each in value.items()}
-        case list():
-            return [_exact(each, (path, index)) for index, each in enumerate(value)]
-        case float() | Decimal() if (number := Decimal(str(value))).is_finite():
-            return number
-        case float() | Decimal() | bytes():
-            raise Misfit(path, f"is {shown(value)}, which JSON cannot express")
-    return value
+    if isinstance(value, dict):
+        return {
+            name: each if type(each) in _EXACT else _exact(each, (path, name))
+            for name, each in value.items()
+        }
+    if isinstance(value, list):
+        return [_exact(each, (path, index)) for index, each in enumerate(value)]
+    if not isinstance(value, (float, Decimal, bytes)):
+        return value
+    if isinstance(value, bytes) or not (number := Decimal(str(value))).is_finite():
+        raise Misfit(path, f"is {shown(value)}, which JSON cannot express")
+    return number
 
 
 def _load(text: str) -> Any:

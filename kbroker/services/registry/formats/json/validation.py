@@ -1,4 +1,4 @@
-"""Validates a value with the library `jsonschema`, within the budget and without the network.
+"""Validates a value with the keywords of the library `jsonschema`, without the network.
 
 It ignores `unevaluatedProperties` if the schema has `patternProperties`.
 """
@@ -10,11 +10,9 @@ from decimal import Decimal
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, Final
 
-import attrs
 import jsonschema
 import re2
 from jsonschema.exceptions import UnknownType, ValidationError, best_match
-from referencing import Registry
 from referencing.exceptions import Unresolvable
 
 from kbroker.common.text import cut
@@ -22,9 +20,9 @@ from kbroker.services.registry.budget import spend
 from kbroker.services.registry.formats.misfit import Misfit, UnknownField, shown
 
 from . import doubts
-from .doubts import Doubt, certain, perhaps, unchecked
+from .doubts import DOUBT, certain, perhaps, unchecked
 from .model import value_key
-from .references import Places
+from .subschema import Document, Subschema
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -35,6 +33,9 @@ if TYPE_CHECKING:
 
 PATTERNS_MAX: Final = 100  # that stay compiled
 _PATTERN_BYTES_MAX: Final = 1 << 20  # of a compiled pattern
+# Subschemas that are kept, within the size that the cache assumes for a parsed schema.
+_KEPT_MIN: Final = 64
+_TEXT_PER_KEPT: Final = 24
 _CLASSES: Final = {4: "Draft4", 6: "Draft6", 7: "Draft7", 2019: "Draft201909", 2020: "Draft202012"}
 _UNCHECKED: Final = ("format", "contentEncoding", "contentMediaType", "contentSchema")
 # The library lets Python's own errors through when a schema has an unexpected shape.
@@ -44,21 +45,23 @@ _MALFORMED: Final = (UnknownType, Unresolvable, TypeError, AttributeError, Looku
 class Validator:
     """Validates values, whose fractional numbers must be Decimals, against one schema."""
 
-    def __init__(self, document: Any, scope: Scope, *, has_name_patterns: bool) -> None:
-        self._document, self._scope = document, scope
-        self._places = Places(scope)
+    def __init__(self, document: Any, scope: Scope, texts: list[str]) -> None:
+        """`texts` are those of the document and its references."""
+        has_name_patterns = any("patternProperties" in each for each in texts)
         base = getattr(jsonschema, f"{_CLASSES[scope.draft]}Validator")
         # Python's own patterns can take exponential time, during which no other thread runs.
         keywords = base.VALIDATORS | {
-            "$ref": self._check_reference,
+            "$ref": lambda at, target, value, _: at.resolve(target).errors(value),
             "additionalProperties": _check_other_properties,
             "pattern": _check_pattern,
             "patternProperties": _check_name_patterns,
             "required": _check_required,
             "uniqueItems": _check_unique,
         }
-        unevaluated = partial(doubts.check_unevaluated, self._places)
-        doubting = {
+        unevaluated = doubts.check_unevaluated
+        of_some_drafts = {
+            "$dynamicRef": lambda at, target, value, _: at.resolve_dynamic(target).errors(value),
+            "$recursiveRef": lambda at, _, value, __: at.resolve_dynamic(None).errors(value),
             "anyOf": doubts.check_any_of,
             "contains": doubts.check_contains,
             "if": doubts.check_if,
@@ -67,34 +70,24 @@ class Validator:
             "unevaluatedItems": partial(unevaluated, list),
             "unevaluatedProperties": unchecked if has_name_patterns else partial(unevaluated, dict),
         }
-        keywords |= {name: check for name, check in doubting.items() if name in keywords}
+        keywords |= {name: check for name, check in of_some_drafts.items() if name in keywords}
         keywords |= dict.fromkeys(_UNCHECKED, unchecked)
-        types = base.TYPE_CHECKER
-        if scope.draft > 4:
-            types = types.redefine("integer", lambda _, value: _is_whole(value))
-        counted = {name: partial(_counted, check) for name, check in keywords.items()}
-        kind = jsonschema.validators.extend(base, counted, type_checker=types)
-        kind.evolve = _evolve
-        self._validator = kind({}, registry=Registry())
+        kept_max = _KEPT_MIN + sum(map(len, texts)) // _TEXT_PER_KEPT
+        self._root = Document(keywords, kept_max).subschema(document, scope)
 
     def check(self, value: object) -> None:
         """Raise Misfit if the value is invalid, or ValueError if the schema cannot be applied."""
         try:
-            errors = self._validator.descend(value, self._document, resolver=self._scope.resolver)
-            error = best_match(certain(errors))
+            error = best_match(certain(self._root.errors(value)), partial(_relevance, self._root))
         except (*_MALFORMED, ArithmeticError) as failure:
             raise ValueError(f"the schema cannot be applied to it: {failure!r}") from failure
         if error is not None:
             raise _misfit(error)
 
-    def _check_reference(self, validator: Any, target: str, value: object, _: Any) -> Iterator[Any]:
-        schema, resolver = self._places.resolve(validator, target)
-        yield from validator.descend(value, schema, resolver=resolver)
-
 
 def _check_pattern(_: Any, pattern: str, value: object, schema: Any) -> Iterator[Any]:
     if isinstance(value, str) and not (matches := _matches(pattern, value)):
-        yield Doubt() if matches is None else ValidationError("")
+        yield DOUBT if matches is None else ValidationError("")
 
 
 def _check_name_patterns(validator: Any, schemas: Any, value: object, _: Any) -> Iterator[Any]:
@@ -110,8 +103,7 @@ def _check_other_properties(
 ) -> Iterator[Any]:
     known, patterns = schema.get("properties", {}), schema.get("patternProperties", {})
     for name, member in value.items() if isinstance(value, dict) else ():
-        matches = [True] if name in known else [_matches(each, name) for each in patterns]
-        if True in matches:
+        if name in known or True in (matches := [_matches(each, name) for each in patterns]):
             continue
         if None in matches:
             yield from perhaps(validator.descend(member, allowed))
@@ -127,7 +119,7 @@ def _matches(pattern: str, text: str) -> bool | None:
         spend(1)
         return None
     spend(4 + len(text) * compiled.programsize // 4096)
-    return compiled.search(text.encode(errors="replace").decode()) is not None
+    return compiled.search(text.encode(errors="replace")) is not None
 
 
 @lru_cache(PATTERNS_MAX)
@@ -146,33 +138,19 @@ def _compiled(pattern: str) -> Any:
     return compiled
 
 
-def _evolve(validator: Any, **changes: Any) -> Any:
-    """Enter a subschema. The library's method would change to its own class at a `$schema`."""
-    schema = changes.get("schema")
-    spend(3 + (len(schema) // 8 if isinstance(schema, dict) else 0))
-    return attrs.evolve(validator, **changes)
-
-
-def _counted(check: Any, validator: Any, rule: object, value: object, schema: Any) -> Iterator[Any]:
-    spend(1 + (_length(rule) + _length(value)) // 4)
-    has_doubt = False
-    for error in check(validator, rule, value, schema) or ():
-        if not isinstance(error, Doubt):
-            spend(5 + len(error.message) // 32)  # it may print the whole value
-            yield error
-        elif not has_doubt:  # one says as much as many
-            has_doubt = True
-            yield error
-
-
-def _length(value: object) -> int:
-    return len(value) if isinstance(value, dict | list) else 0
+def _relevance(validator: Subschema, error: Any) -> tuple[object, ...]:
+    """Rank an error as the library does, which would need the type checker of its validator."""
+    rule = error.schema.get("type", []) if isinstance(error.schema, dict) else []
+    names = [rule] if isinstance(rule, str) else rule
+    has_type = any(validator.is_type(error.instance, each) for each in names)
+    return -len(error.path), error.path, error.validator not in ("anyOf", "oneOf"), not has_type
 
 
 def _check_required(_: Any, names: Any, value: object, schema: Any) -> Iterator[Any]:
-    for name in names if isinstance(value, dict) else ():
-        if isinstance(value, dict) and name not in value:
-            yield ValidationError(name)
+    if isinstance(value, dict):
+        for name in names:
+            if name not in value:
+                yield ValidationError(name)
 
 
 def _check_unique(_: Any, is_required: object, value: object, schema: Any) -> Iterator[Any]:
@@ -195,10 +173,6 @@ def _item_key(value: object) -> str:
             key = repr(value)
     spend(1 + len(key) // 64)
     return key
-
-
-def _is_whole(value: object) -> bool:
-    return type(value) is int or (isinstance(value, Decimal) and value == value.to_integral_value())
 
 
 def _misfit(error: Any) -> Misfit:

@@ -64,24 +64,26 @@ _CONFLUENT: Final = {
 
 
 @cache
-@within(None)  # the first schema costs no more than the others
 def built_in_files(*, is_stored: bool) -> dict[str, Block]:
     """Return the files by path. Callers must not change them."""
     stems = [f"google/{group}/{name}" for group, names in _GOOGLE.items() for name in names.split()]
     files = {}
-    for stem in (*stems, *(_ONLY_STORED if is_stored else ())):
-        serialized = import_module(f"{stem.replace('/', '.')}_pb2").DESCRIPTOR.serialized_pb
-        files[f"{stem}.proto"] = file_tree(FileDescriptorProto.FromString(serialized))
-    return files | {path: parse_file(text, is_stored=False) for path, text in _CONFLUENT.items()}
+    with within(None):  # the first schema costs no more than the others
+        for stem in (*stems, *(_ONLY_STORED if is_stored else ())):
+            serialized = import_module(f"{stem.replace('/', '.')}_pb2").DESCRIPTOR.serialized_pb
+            files[f"{stem}.proto"] = file_tree(FileDescriptorProto.FromString(serialized))
+        return files | {
+            path: parse_file(text, is_stored=False) for path, text in _CONFLUENT.items()
+        }
 
 
 @cache
-@within(None)
 def descriptor_class() -> Any:
     """Return a FileDescriptorProto class that knows Confluent's options, and no others."""
     files, pool = built_in_files(is_stored=False), DescriptorPool()
     pool.AddSerializedFile(descriptor_pb2.DESCRIPTOR.serialized_pb)
-    pool.Add(
-        Builder(Names(files.items()), files[_META_PATH]).fill(FileDescriptorProto(), _META_PATH)
-    )
+    with within(None):
+        pool.Add(
+            Builder(Names(files.items()), files[_META_PATH]).fill(FileDescriptorProto(), _META_PATH)
+        )
     return GetMessageClass(pool.FindMessageTypeByName(FileDescriptorProto.DESCRIPTOR.full_name))

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import io
 import re
 import threading
 from collections import Counter
 from typing import TYPE_CHECKING, Any, Final
 
-from avro.errors import AvroException
-from avro.io import BinaryDecoder, BinaryEncoder
 from google.protobuf import json_format
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.descriptor_pool import DescriptorPool
@@ -17,7 +14,9 @@ from google.protobuf.message import DecodeError
 from google.protobuf.message_factory import GetMessageClass
 
 from kbroker.services.registry.budget import spend, within
+from kbroker.services.registry.formats.binary import Input
 from kbroker.services.registry.formats.parsed import Payload
+from kbroker.storage.record.varint import append_varint
 
 from .cost import UNKNOWN_TYPE, MessageParser
 from .encoding import ENUM_SUFFIX, MessageWriter
@@ -55,36 +54,35 @@ class Codec:
             ) from error
 
     def decode(self, payload: bytes, variant: Variant | None) -> object:
-        stream = io.BytesIO(payload)
+        stream = Input(payload)
         try:
             name = self._read_message_name(stream)
             if variant is not None and name != self._find_message(None)[0]:
                 variant.message = name
             descriptor = self._pool.FindMessageTypeByName(name)
-            message = self._parser.parse(descriptor, stream.read())
+            message = self._parser.parse(descriptor, payload[stream.at :])
             return json_format.MessageToDict(
                 message,
                 always_print_fields_with_no_presence=True,
                 preserving_proto_field_name=True,
                 descriptor_pool=self._printed_types,
             )
-        except (DecodeError, json_format.Error, AvroException, TypeError, KeyError) as error:
+        except (DecodeError, json_format.Error, TypeError, KeyError) as error:
             raise ValueError(str(error)) from error
 
     def encode(self, value: object, message: str | None) -> Payload:
         name, indexes = self._find_message(message)
-        stream = io.BytesIO()
+        prefix = bytearray()
         for each in [0] if indexes == [0] else [len(indexes), *indexes]:
-            BinaryEncoder(stream).write_long(each)
+            append_varint(prefix, each)
         content = self._writer.encode(self._pool.FindMessageTypeByName(name), value)
-        return Payload(content, stream.getvalue())
+        return Payload(content, bytes(prefix))
 
     def canonical(self, payload: bytes) -> Payload:
-        stream = io.BytesIO(payload)
+        stream = Input(payload)
         descriptor = self._pool.FindMessageTypeByName(self._read_message_name(stream))
-        indexes = payload[: stream.tell()]
-        message = GetMessageClass(descriptor).FromString(stream.read())
-        return Payload(message.SerializePartialToString(deterministic=True), indexes)
+        message = GetMessageClass(descriptor).FromString(payload[stream.at :])
+        return Payload(message.SerializePartialToString(deterministic=True), payload[: stream.at])
 
     def _find_packed(self, name: str) -> Any:
         """Return the message that an Any names, or None. Its file need not be imported."""
@@ -140,13 +138,12 @@ class Codec:
         self._pool.Add(scoped)
         return file
 
-    def _read_message_name(self, stream: io.BytesIO) -> str:
+    def _read_message_name(self, stream: Input) -> str:
         """Read the path to a nested message: a count and indexes, as zigzag varints like Avro's."""
-        varints = BinaryDecoder(stream)
-        count = varints.read_long()
+        count = stream.read_long()
         name, messages = self._file.package, self._file.message_type
         for _ in range(max(count, 1)):
-            index = varints.read_long() if count else 0  # the path [0] is written as empty
+            index = stream.read_long() if count else 0  # the path [0] is written as empty
             if not 0 <= index < len(messages):
                 raise ValueError("the schema has no message with the record's index")
             if messages[index].options.map_entry:

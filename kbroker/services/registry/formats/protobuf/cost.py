@@ -6,8 +6,9 @@ all of their names. The library cannot be stopped once it has begun.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
+from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 from google.protobuf.wrappers_pb2 import BytesValue
@@ -24,6 +25,9 @@ _VARINT, _FIXED64, _DELIMITED, _GROUP_START, _GROUP_END, _FIXED32 = range(6)
 _FIXED_BYTES: Final = {_FIXED32: 4, _FIXED64: 8}
 _VARINT_BYTES_MAX: Final = 10
 _FIELD_BYTES: Final = 16  # of a message in memory
+# A field, its message type and its type, whether it may be packed, and the bytes that its name and
+# each of its values add when they are printed.
+_Known: TypeAlias = tuple[Any, Any, int, bool, int, int]
 
 
 class MessageParser:
@@ -32,6 +36,7 @@ class MessageParser:
     def __init__(self, pool: Any, find_packed: Callable[[str], Any]) -> None:
         self._find_packed = find_packed
         self._pool = pool
+        self._known: dict[tuple[Any, int], _Known] = {}  # by descriptor and number
         self._printed_bytes: dict[Any, int] = {}  # by enum descriptor
         self._message_costs: dict[Any, tuple[int, int]] = {}  # steps and bytes, by descriptor
 
@@ -106,7 +111,9 @@ class MessageParser:
                 opened.pop()
             descriptor, end = opened[-1]
             tag, at = _varint(content, at)
-            field, kind, size = self._field(descriptor, tag >> 3), tag & 7, 0
+            known = self._known.get((descriptor, tag >> 3)) or self._learn(descriptor, tag >> 3)
+            field, inner, field_type, is_packed, name_bytes, value_bytes = known
+            kind, size = tag & 7, 0
             if kind == _VARINT:
                 at = _varint(content, at)[1]
             elif kind == _DELIMITED:
@@ -119,16 +126,16 @@ class MessageParser:
                 raise ValueError(f"a field has the wrong wire type {kind}")
             if at + size > end:
                 raise ValueError("a field is longer than its message")
-            self._count_field(field, size)
-            inner = None if field is None else field.message_type
-            is_group = field is not None and field.type == field.TYPE_GROUP
+            count = size if is_packed and size else 1
+            spend(1 + count, name_bytes + count * value_bytes)
+            is_group = field_type == FieldDescriptor.TYPE_GROUP
             if kind == _GROUP_START:
                 opened.append((inner, end))
                 has_group_as_message |= inner is not None and not is_group
             elif kind == _DELIMITED and inner is not None and not is_group:
                 opened.append((inner, at + size))
             else:
-                if field is not None and field.type == field.TYPE_STRING:
+                if field_type == FieldDescriptor.TYPE_STRING:
                     _check_text(field, content[at : at + size])
                 at += size
                 continue
@@ -159,14 +166,13 @@ class MessageParser:
         spend(*self._message_costs[descriptor])
         return bool(descriptor.full_name == _ANY)
 
-    def _count_field(self, field: Any, size: int) -> None:
-        if field is None:
-            spend(2)
-            return
+    def _learn(self, descriptor: Any, number: int) -> _Known:
+        if (field := self._field(descriptor, number)) is None:
+            return None, None, 0, False, 0, 0
         is_packed = field.cpp_type not in (field.CPPTYPE_STRING, field.CPPTYPE_MESSAGE)
-        count = max(size, 1) if is_packed else 1
         name_bytes = len(field.full_name if field.is_extension else field.name)
-        spend(1 + count, name_bytes + count * self._value_bytes(field))
+        found = field, field.message_type, field.type, is_packed, name_bytes
+        return self._known.setdefault((descriptor, number), (*found, self._value_bytes(field)))
 
     def _value_bytes(self, field: Any) -> int:
         """Return the length of the longest name in a field's enum, or 0 if it has none."""
@@ -192,6 +198,8 @@ def _varint_bytes(number: int) -> bytes:
 
 def _varint(content: bytes, at: int) -> tuple[int, int]:
     """Return the number at a position, and the position after it."""
+    if at < len(content) and content[at] < 0x80:
+        return content[at], at + 1
     number = 0
     for index, byte in enumerate(content[at : at + _VARINT_BYTES_MAX]):
         number |= (byte & 0x7F) << 7 * index

@@ -54,6 +54,8 @@ class MessageWriter:
         self._find_packed = find_packed
         self._pool = pool
         self._count = count
+        # By descriptor and name: each field, with the method that checks its value.
+        self._fields: dict[Any, dict[str, tuple[Any, Callable[[Any, object, Path], object]]]] = {}
 
     def encode(self, descriptor: Any, value: object) -> bytes:
         """Return the serialized message. Raises Misfit or TooCostly."""
@@ -74,26 +76,29 @@ class MessageWriter:
         """Check the structure of a message, and return it with the types that the library takes."""
         self._count(descriptor)
         spend(len(descriptor.fields) // 4)  # the library indexes the fields for each message
-        if _WRAPPER.fullmatch(descriptor.full_name):
-            return scalar(descriptor.fields_by_name["value"], value, path)
-        if _SPECIAL.fullmatch(descriptor.full_name):
-            return special(descriptor.name, value, path)
+        if (fields := self._fields.get(descriptor)) is None:
+            if _WRAPPER.fullmatch(descriptor.full_name):
+                return scalar(descriptor.fields_by_name["value"], value, path)
+            if _SPECIAL.fullmatch(descriptor.full_name):
+                return special(descriptor.name, value, path)
+            named = _fields_by_name(descriptor).items()
+            fields = self._fields[descriptor] = {n: (f, self._checker(f)) for n, f in named}
         if not isinstance(value, dict):
             raise must_be(path, "an object", value)
         if descriptor.full_name == _ANY and value:
             return self._packed(value, path)
-        fields = _fields_by_name(descriptor)
         prepared, numbers = {}, set()
         for name, member in value.items():
             if name in fields:
-                if fields[name].number in numbers:  # by its name and in camel case
+                field, check = fields[name]
+                if field.number in numbers:  # by its name and in camel case
                     raise Misfit((path, name), "is given twice")
-                numbers.add(fields[name].number)
-                prepared[name] = self._field(fields[name], member, (path, name))
-            elif (extension := self._extension(name)) is not None:
-                prepared[name] = self._field(extension, member, (path, name))
+                numbers.add(field.number)
+            elif (field := self._extension(name)) is not None:
+                check = self._checker(field)
             else:
                 raise UnknownField(path, name, [each.name for each in descriptor.fields])
+            prepared[name] = None if member is None else check(field, member, (path, name))
         return prepared
 
     def _extension(self, name: str) -> Any:
@@ -117,21 +122,20 @@ class MessageWriter:
         assert isinstance(prepared, dict)
         return {"@type": url, **prepared}
 
-    def _field(self, field: Any, value: object, path: Path) -> object:
-        if value is None:
-            return None
+    def _checker(self, field: Any) -> Callable[[Any, object, Path], object]:
         if _map_value(field) is not None:
-            return self._map(field.message_type.fields_by_name, value, path)
-        if not _is_repeated(field):
-            return self._item(field, value, path)
+            return self._map
+        return self._list if _is_repeated(field) else self._item
+
+    def _list(self, field: Any, value: object, path: Path) -> object:
         if not isinstance(value, list):
             raise must_be(path, "a list", value)
         return [self._item(field, each, (path, index)) for index, each in enumerate(value)]
 
-    def _map(self, entry: Any, value: object, path: Path) -> object:
+    def _map(self, field: Any, value: object, path: Path) -> object:
         if not isinstance(value, dict):
             raise must_be(path, "an object", value)
-        prepared = {}
+        entry, prepared = field.message_type.fields_by_name, {}
         for name, member in value.items():
             if (key := map_key(entry["key"], name, (path, name))) in prepared:
                 raise Misfit((path, name), "is given twice")

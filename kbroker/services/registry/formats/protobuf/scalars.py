@@ -13,6 +13,8 @@ from base64 import b64encode
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
 
+from google.protobuf.descriptor import FieldDescriptor
+
 from kbroker.services.registry.budget import spend
 from kbroker.services.registry.formats.misfit import Misfit, must_be
 from kbroker.services.registry.formats.number_text import NOT_FINITE, exact_number
@@ -22,6 +24,8 @@ if TYPE_CHECKING:
 
 _BASE64: Final = re.compile(r"[-_+/A-Za-z0-9]*+={0,2}")
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
+_NAME_START: Final = re.compile(r"[^-+\d\s]")
+_REALS: Final = {FieldDescriptor.TYPE_FLOAT: "float", FieldDescriptor.TYPE_DOUBLE: "double"}
 _WHOLE_DIGITS_MAX: Final = 20  # of 2**64
 # The form of each well-known type that is text, and its description.
 _FORMS: Final = {
@@ -38,24 +42,25 @@ _FORMS: Final = {
 
 def scalar(field: Any, value: object, path: Path) -> object:
     """Convert the value of a field that is no message. Raises Misfit."""
-    if field.type == field.TYPE_BYTES:
+    if (kind := field.type) == FieldDescriptor.TYPE_BYTES:
         return _base64(value, path)
-    if isinstance(value, dict | list | bytes):
+    if isinstance(value, (dict, list, bytes)):
         raise must_be(path, "a single value", value)
-    if field.type == field.TYPE_BOOL and value in ("true", "false"):  # as Java's JsonFormat allows
-        return value == "true"
-    if isinstance(value, bool) != (field.type == field.TYPE_BOOL):
-        expected = "a number or a string" if isinstance(value, bool) else "true or false"
-        raise must_be(path, expected, value)
-    if field.type == field.TYPE_STRING and not isinstance(value, str):
-        raise must_be(path, "a string", value)
-    if field.type in (field.TYPE_STRING, field.TYPE_BOOL):
+    if kind == FieldDescriptor.TYPE_BOOL:
+        if value in ("true", "false"):  # as Java's JsonFormat allows
+            return value == "true"
+        if not isinstance(value, bool):
+            raise must_be(path, "true or false", value)
         return _plain(value, path)
-    if field.enum_type is not None:
+    if isinstance(value, bool):
+        raise must_be(path, "a number or a string", value)
+    if kind == FieldDescriptor.TYPE_STRING:
+        if not isinstance(value, str):
+            raise must_be(path, "a string", value)
+        return _plain(value, path)
+    if kind == FieldDescriptor.TYPE_ENUM:
         return _enum_value(value, path)
-    if field.type in (field.TYPE_FLOAT, field.TYPE_DOUBLE):
-        return _real("float" if field.type == field.TYPE_FLOAT else "double", value, path)
-    return _whole(value, path)
+    return _real(_REALS[kind], value, path) if kind in _REALS else _whole(value, path)
 
 
 def map_key(field: Any, name: str, path: Path) -> str:
@@ -84,7 +89,7 @@ def _whole(value: object, path: Path) -> int:
 
 
 def _real(kind: str, value: object, path: Path) -> object:
-    if value in NOT_FINITE:
+    if isinstance(value, str) and value in NOT_FINITE:
         return value
     if (exact := exact_number(value)) is None:
         raise must_be(
@@ -102,7 +107,7 @@ def _real(kind: str, value: object, path: Path) -> object:
 def _enum_value(value: object, path: Path) -> object:
     if value is None:  # for NullValue; the library refuses it elsewhere
         return None
-    if isinstance(value, str) and re.match(r"[^-+\d\s]", value):
+    if isinstance(value, str) and _NAME_START.match(value):
         return _plain(value, path)
     number = exact_number(value)
     if number is None or not -(2**31) <= number < 2**31 or number != number.to_integral_value():
@@ -121,12 +126,13 @@ def _base64(value: object, path: Path) -> str:
 def _plain(value: object, path: Path) -> object:
     spend(3)
     match value:
+        case str():
+            if _SURROGATE.search(value):  # the library can fail with a SystemError
+                raise Misfit(path, "contains half of a surrogate pair")
         case dict():
             return {key: _plain(each, (path, key)) for key, each in value.items()}
         case list():
             return [_plain(each, (path, index)) for index, each in enumerate(value)]
-        case str() if _SURROGATE.search(value):  # the library can fail with a SystemError
-            raise Misfit(path, "contains half of a surrogate pair")
         case Decimal() | float():
             if not math.isfinite(value):  # a Struct would take it, but could not be printed
                 raise must_be(path, "a finite number", value)

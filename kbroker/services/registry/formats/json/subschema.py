@@ -1,0 +1,166 @@
+"""Applies the keywords of a subschema to a value, and counts the cost.
+
+A `Subschema` is the validator that the keywords of the library `jsonschema` are given. The
+library's own builds a validator and resolves each reference anew for every value. `jsonschema-rs`
+cannot be given a budget, and forty lines of `anyOf` keep it busy for days.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from decimal import Decimal
+from types import NoneType
+from typing import TYPE_CHECKING, Any, Final
+
+from jsonschema.exceptions import UnknownType, ValidationError
+from referencing.jsonschema import lookup_recursive_ref
+
+from kbroker.services.registry.budget import spend
+
+from .doubts import DOUBT
+
+if TYPE_CHECKING:
+    from collections.abc import Hashable, Iterable, Iterator
+
+    from .references import Scope
+
+_CLASSES: Final[dict[str, tuple[type, ...]]] = {
+    "null": (NoneType,),
+    "boolean": (bool,),
+    "integer": (int,),
+    "number": (int, Decimal),
+    "string": (str,),
+    "array": (list,),
+    "object": (dict,),
+}
+
+
+@dataclass(slots=True)
+class Document:
+    """The keywords of a schema's draft, and the subschemas that are kept for the next value."""
+
+    keywords: dict[str, Any]
+    kept_max: int  # references can reach a subschema in any number of dynamic scopes
+    kept: dict[Hashable, Subschema] = field(default_factory=dict)
+
+    def subschema(self, schema: Any, scope: Scope) -> Subschema:
+        key = id(schema), scope.identity()
+        if (found := self.kept.get(key)) is None:
+            found = Subschema(self, schema, scope)
+            if key[1] is not None and len(self.kept) < self.kept_max:
+                self.kept[key], found.is_kept = found, True
+        return found
+
+
+class Subschema:
+    """A part of a schema in its scope. Threads may share it."""
+
+    def __init__(self, document: Document, schema: Any, scope: Scope) -> None:
+        self.schema, self.keywords, self.is_kept = schema, document.keywords, False
+        self._document, self._scope = document, scope
+        self._children: dict[int, Subschema] = {}  # by the id of their schema
+        self._targets: dict[str, tuple[Subschema, tuple[int, int]]] = {}  # each with its cost
+        # By a value's class: each keyword's name, rule, the rule's length, and check.
+        self._plans: dict[type, list[tuple[str, Any, int, Any]]] = {}
+        self._accepted: dict[type, int] = {}  # the classes that need no check, and their steps
+
+    def is_type(self, instance: object, name: str) -> bool:
+        if name not in _CLASSES:
+            raise UnknownType(name, instance, self.schema)
+        if type(instance) is Decimal and name == "integer":
+            return self._scope.draft > 4 and instance == instance.to_integral_value()
+        return type(instance) in _CLASSES[name]
+
+    def descend(
+        self, instance: object, schema: Any, path: str | int | None = None, schema_path: Any = None
+    ) -> Iterable[Any]:
+        """Apply a schema within this one to the same value, or to its part at `path`."""
+        if (child := self._children.get(id(schema))) is None:
+            scope = self._scope if isinstance(schema, bool) else self._scope.enter_strictly(schema)
+            if (child := self._document.subschema(schema, scope)).is_kept:
+                self._children[id(schema)] = child
+        if steps := child._accepted.get(type(instance)):
+            spend(steps)
+            return ()
+        return child.errors(instance, path)
+
+    def errors(self, value: object, path: str | int | None = None) -> Iterator[Any]:
+        """Yield a value's errors, and a doubt for each keyword that has one."""
+        if isinstance(schema := self.schema, bool):
+            if not schema:
+                yield ValidationError("", validator=None, instance=value, schema=schema)
+            return
+        steps, length = 3 + _length(schema) // 8, _length(value)
+        for name, rule, rule_length, check in self._plans.get(type(value)) or self._plan(value):
+            steps += 1 + (rule_length + length) // 4
+            if check is None:
+                continue
+            spend(steps)
+            steps, has_doubt = 0, False
+            for error in check(self, rule, value, schema) or ():
+                if error is not DOUBT:
+                    spend(5 + len(error.message) // 32)  # it may print the whole value
+                    yield self._located(error, name, rule, value, path)
+                elif not has_doubt:  # one says as much as many
+                    has_doubt = True
+                    yield error
+        if steps:
+            spend(steps)
+
+    def _plan(self, value: object) -> list[tuple[str, Any, int, Any]]:
+        """List the keywords, without the check of `type` if the value's class satisfies it."""
+        schema, kind = self.schema, type(value)
+        is_alone = self._scope.draft <= 7 and schema.get("$ref") is not None
+        plan = [
+            (name, rule, _length(rule), None if name == "type" and _allows(rule, kind) else check)
+            for name, rule in ([("$ref", schema["$ref"])] if is_alone else schema.items())
+            if (check := self.keywords.get(name)) is not None
+        ]
+        if kind not in (dict, list) and not any(check for *_, check in plan):
+            self._accepted[kind] = 3 + len(schema) // 8 + sum(1 + each[2] // 4 for each in plan)
+        self._plans[kind] = plan
+        return plan
+
+    def _located(
+        self, error: Any, keyword: str, rule: Any, value: object, path: str | int | None
+    ) -> Any:
+        if not isinstance(error.schema, dict | bool):  # it is not that of an inner subschema
+            error.instance, error.schema = value, self.schema
+            if not isinstance(error.validator, str):
+                error.validator, error.validator_value = keyword, rule
+        if path is not None:
+            error.path.appendleft(path)
+        return error
+
+    def enter(self, child: Any) -> Subschema:
+        """Return a schema within this one."""
+        spend(3)
+        return self._document.subschema(child, self._scope.enter(child))
+
+    def resolve(self, reference: str) -> Subschema:
+        """Return the target of a `$ref`. Raises ValueError if there is none."""
+        if isinstance(reference, str) and (known := self._targets.get(reference)):
+            spend(*known[1])
+            return known[0]
+        if (found := self._scope.resolve(reference)) is None:
+            raise ValueError(f"the schema's $ref '{reference}' cannot be resolved")
+        if (target := self._document.subschema(*found)).is_kept:
+            self._targets[reference] = target, self._scope.cost_of(reference)
+        return target
+
+    def resolve_dynamic(self, reference: str | None) -> Subschema:
+        """Return the target of a `$dynamicRef`, or with None, of `$recursiveRef`."""
+        resolver = self._scope.resolver
+        found = lookup_recursive_ref(resolver) if reference is None else resolver.lookup(reference)
+        return self._document.subschema(found.contents, self._scope.at(found.resolver))
+
+
+def _allows(rule: object, kind: type) -> bool:
+    """Tell whether a `type` is valid, and allows all values of a class."""
+    names = rule if isinstance(rule, list) else [rule]
+    is_valid = all(isinstance(each, str) and each in _CLASSES for each in names)
+    return is_valid and any(kind in _CLASSES[each] for each in names)
+
+
+def _length(value: object) -> int:
+    return len(value) if isinstance(value, (dict, list)) else 0
