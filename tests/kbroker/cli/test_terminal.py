@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import re
 import select
@@ -9,15 +10,16 @@ import signal
 import struct
 import subprocess
 import sys
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.cli.shared.streams import progress
 from kbroker.compat.kit.waiting import TIMEOUT_S, attempts, until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
-    from pathlib import Path
 
     from kbroker.testing import Kafka
 
@@ -27,6 +29,8 @@ if TYPE_CHECKING:
 fcntl, pty, termios = map(pytest.importorskip, ("fcntl", "pty", "termios"))
 
 STYLE = re.compile(r"\x1b\[[0-9;]*m")
+# These read markup and emoji codes, unless they get our console or `markup=False`.
+READ_MARKUP = ("Console", "get_console", "Live", "Progress", "Status", "TextColumn", "from_markup")
 BOLD = "\x1b[1"
 COLOUR = re.compile(r"\x1b\[(?:[0-9]+;)*3[0-9]")
 
@@ -154,6 +158,52 @@ def test_watch_updates_a_table_until_ctrl_c_and_restores_the_cursor(
     assert watching.text.rindex("\x1b[?25h") > watching.text.rindex(
         "\x1b[?25l"
     )  # the cursor is back
+
+
+@pytest.mark.slow
+def test_a_name_with_markup_or_an_emoji_code_stays_text(
+    terminal: Terminal, screen: Callable[..., Screen]
+) -> None:
+    name = "billing:email:[b]v1[/]"
+    terminal.run("groups", "reset-offsets", name, "--topic", "orders", "--to-latest", "--execute")
+    assert name in STYLE.sub("", screen("groups", "describe", name).finish()).splitlines()[0]
+    watching = screen("groups", "describe", name, "--watch", "0.2")
+    watching.read_until(lambda text: name in STYLE.sub("", text))
+
+
+def test_a_progress_bar_shows_a_name_as_it_is(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(progress, "DELAY_S", 0)
+    meter = progress.Meter("{0}:email:[/]\x1b", None, is_shown=True)
+    meter.update(1, 1, 1)
+    meter.stop()
+    assert "{0}:email:[/]\\x1b" in capsys.readouterr().err
+
+
+def test_every_console_of_rich_comes_from_one_function() -> None:
+    root = Path(__file__).parents[3]
+    paths = [path for top in ("kbroker", "compat") for path in (root / top).rglob("*.py")]
+    found = {
+        (path.name, name)
+        for path in paths
+        if re.search(r"(from|import) rich\b", text := path.read_text(encoding="utf-8"))
+        for call in ast.walk(ast.parse(text))
+        if isinstance(call, ast.Call)
+        and (name := ast.unparse(call.func).rpartition(".")[2]) in READ_MARKUP
+        and f"class {ast.unparse(call.func)}:" not in text
+        and (name == "Console" or not re.search(r"console=|markup=False", ast.unparse(call)))
+    }
+    assert found == {("terminal.py", "Console")}
+
+
+def test_watch_on_a_terminal_that_cannot_redraw_prints_one_plain_table_after_another(
+    terminal: Terminal, screen: Callable[..., Screen]
+) -> None:
+    name = "dumb\x1b[2J"
+    terminal.run("groups", "reset-offsets", name, "--topic", "orders", "--to-latest", "--execute")
+    watching = screen("groups", "describe", name, "--watch", "0.1", TERM="dumb")
+    assert "\x1b" not in watching.read_until(lambda text: text.count("PARTITION") >= 2)
 
 
 @pytest.mark.slow

@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, NamedTuple, Union
 
 from kbroker.common.text import count_text as count_text
 
+from .terminal import console
+
 if TYPE_CHECKING:
     import argparse
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -71,9 +73,7 @@ def print_heading(text: str) -> None:
     if not is_terminal():
         print(text)
         return
-    from rich.console import Console
-
-    Console().print(printable(text), style="bold", markup=False, highlight=False, soft_wrap=True)
+    console().print(printable(text), style="bold", soft_wrap=True)
 
 
 def print_table(columns: Sequence[Column], rows: Iterable[Mapping[str, Json]]) -> None:
@@ -83,9 +83,7 @@ def print_table(columns: Sequence[Column], rows: Iterable[Mapping[str, Json]]) -
         for line in table_lines(columns, shown):
             print(line)
         return
-    from rich.console import Console
-
-    Console().print(rich_table(columns, shown))
+    console().print(rich_table(columns, shown))
 
 
 def table_lines(columns: Sequence[Column], rows: Sequence[Mapping[str, Json]]) -> list[str]:
