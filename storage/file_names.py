@@ -25,6 +25,8 @@ TXN_WITNESS = ".aborts"
 SNAPSHOT_COPY = ".producers"
 # Nor this one, which only releases 0.16 and 0.17 write: the gaps that a replica had yet to fill.
 GAPS = "kbroker.gaps"
+# Nor this empty one. A replica's unfinished copy began in the leader epoch that follows the prefix.
+COPY_PREFIX = "kbroker.copy-"
 
 DELETED = ".deleted"
 CLEANED = ".cleaned"
@@ -41,6 +43,7 @@ SEGMENT_SUFFIXES = (LOG, OFFSET_INDEX, TIME_INDEX, TXN_INDEX, TXN_WITNESS, SNAPS
 _NAME_BYTES_MAX = 255
 _MARKED_DIR = re.compile(r"^(\S+)-(\S+)\.(\S+)(-delete|-stray|-future)$")
 _PARTITION_DIR = re.compile(r"^(\S+)-(\d{1,10})$")
+_COPY = re.compile(rf"^{re.escape(COPY_PREFIX)}([0-9]{{1,10}})$")
 _FILE = re.compile(r"^(\d{20})(\.(?:log|index|timeindex|txnindex|aborts|snapshot|producers))$")
 
 
@@ -91,6 +94,12 @@ def marked_dir(topic: str, partition: int, unique: bytes, mark: str) -> str:
 def file_name(offset: int, suffix: str) -> str:
     """Build a segment or snapshot file name: a 20-digit offset and a suffix."""
     return f"{offset:020d}{suffix}"
+
+
+def parse_copy_epoch(name: str) -> int | None:
+    """Return the leader epoch in the name of a `kbroker.copy-*` file, or None for another name."""
+    match = _COPY.match(name)
+    return None if match is None else int(match[1])
 
 
 def parse_file_name(name: str) -> tuple[int, str] | None:

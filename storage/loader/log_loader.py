@@ -243,6 +243,7 @@ class _Opening:
             deletions=deletions,
             rng=self._rng,
             topic_id=verified_topic_id,
+            copy_epoch=self._found.copy_epoch,
         )
         producers = None
         if (recovery := self._recovery) is not None:

@@ -56,6 +56,7 @@ class FoundSegments:
         self.segments: list[LogSegment] = []
         self.snapshot_names: list[str] = []
         self.has_gaps_file = False
+        self.copy_epoch: int | None = None
         # The base offset of the first segment whose indexes only recovery can fix.
         self.suspect_offset: int | None = None
         # Segments from here on may have unsynced truncations or rebuilt indexes.
@@ -206,6 +207,8 @@ class FoundSegments:
                     suffixes.setdefault(base_offset, []).append(suffix)
                 case None if file == file_names.GAPS:
                     self.has_gaps_file = True
+                case None if self.copy_epoch is None:
+                    self.copy_epoch = file_names.parse_copy_epoch(file)
         for base_offset in [
             base for base, present in suffixes.items() if file_names.LOG not in present
         ]:

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 class PartitionDirectory:
     """A partition's directory. Not thread-safe. Every method may raise DiskError."""
 
-    __slots__ = ("_disk", "_durability", "_rng", "_topic_id", "deletions", "path")
+    __slots__ = ("_disk", "_durability", "_rng", "_topic_id", "copy_epoch", "deletions", "path")
 
     def __init__(
         self,
@@ -42,9 +42,11 @@ class PartitionDirectory:
         deletions: Deletions,
         rng: Random,
         topic_id: bytes | None = None,
+        copy_epoch: int | None = None,
     ) -> None:
         """Wrap the directory at `path`. Pass `topic_id` if it was already read from there."""
         self.path = path
+        self.copy_epoch = copy_epoch  # the leader epoch in which an unfinished copy began
         self.deletions = deletions
         self._disk = disk
         self._durability = durability
@@ -70,6 +72,18 @@ class PartitionDirectory:
             write_partition_metadata(self._disk, self._metadata_path, topic_id, sync=False)
             self._topic_id = topic_id
             self.note_unsynced(self._metadata_path)
+
+    def set_copy_epoch(self, leader_epoch: int | None) -> None:
+        """Name the epoch of an unfinished copy, or none. This is durable after `sync`."""
+        self._durability.note_names(self.path)
+        for name in self._disk.list_dir(self.path):
+            if file_names.parse_copy_epoch(name) is not None:
+                self._disk.unlink(f"{self.path}/{name}")
+        self.copy_epoch = None
+        if leader_epoch is not None:
+            path = f"{self.path}/{file_names.COPY_PREFIX}{leader_epoch}"
+            self._disk.open(path, create=True).close()
+            self.copy_epoch = leader_epoch
 
     def create_segment(self, base_offset: int, config: LogConfig, now_ms: int) -> LogSegment:
         """Create the files of a new segment."""

@@ -567,6 +567,20 @@ MUTANTS = [
 # These are left to a quick deterministic test, whose path is the `scenario`.
 OF_DIRECTED_TESTS = [
     Mutant(
+        "the copy of a compacted log goes on under a leader that has compacted further",
+        "kbroker/broker/replication/fetcher.py",
+        "if records and begins_copy(partition):",
+        "if False:",
+        scenario="tests/kbroker/broker/node/test_compacted_copies.py",
+    ),
+    Mutant(
+        "a replica that was removed and added in its absence keeps its compacted log",
+        "kbroker/broker/replication/unfinished_copies.py",
+        "(partition.is_being_added and log.config.compacts)",
+        "False",
+        scenario="tests/kbroker/broker/node/test_compacted_copies.py",
+    ),
+    Mutant(
         # Only Apache Kafka and earlier releases compact the first batch of an epoch away.
         "recovery rebuilds the leader epochs from the surviving batches",
         "storage/log/epoch_rebuild.py",

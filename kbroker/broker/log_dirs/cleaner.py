@@ -5,7 +5,8 @@ runs one thread at a time, so the thread soon gives way when the event loop has 
 
 Unlike in Kafka, tombstones and transaction markers expire only while every assigned replica is in
 the ISR, and `delete.retention.ms` begins only then. A replica that missed one would keep a deleted
-key or an aborted record. Followers obey this too, since they may lead later.
+key or an aborted record. Followers obey this too, since they may lead later. A replica that
+is added later has a rule of its own (`replication/unfinished_copies.py`).
 """
 
 from __future__ import annotations

@@ -323,6 +323,10 @@ class Moves:
         """
         # A task cancelled after it was woken would not notice, so this follows each wait.
         await trio.lowlevel.checkpoint_if_cancelled()
+        copy_epoch = move.partition.log.directory.copy_epoch
+        if move.future.directory.copy_epoch != copy_epoch:
+            move.future.directory.set_copy_epoch(copy_epoch)
+            await self._sync(move)
         await self._delete_old_segments(move.future)
         self._follow_start(move)
         if move.future.log_end_offset < move.partition.log_end_offset:
@@ -433,6 +437,8 @@ class Moves:
         partition, future = move.partition, move.future
         source = partition.log
         copied_bytes = 0
+        if future.directory.copy_epoch != source.directory.copy_epoch:
+            return False
         self._follow_start(move)
         while future.log_end_offset < source.log_end_offset:
             found = self._next(move)

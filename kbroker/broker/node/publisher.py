@@ -24,6 +24,7 @@ import trio
 
 from kbroker.broker.log_dirs.store import OfflineLogDir
 from kbroker.broker.partitions.partition import NO_LEADER_EPOCH, Partition
+from kbroker.broker.replication.unfinished_copies import finish_copy
 from kbroker.config import log_config
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
 from kbroker.controller.image.parts import LOST_DIRECTORY, NO_LEADER
@@ -245,6 +246,7 @@ class Publisher:
             self._news.note(partition, last_leader, topic.partitions[index])
             if knows_directories:
                 self._withdrawals.correct(partition, state.directory_of(self._node_id))
+        finish_copy(partition)
         if not partition.is_leader and not self._fetchers.is_right(
             partition, state.leader, state.leader_epoch
         ):

@@ -78,6 +78,8 @@ class Partition:
         "followers",
         "high_watermark",
         "index",
+        "is_being_added",
+        "is_electable",
         "isr_keeper",
         "leader_epoch",
         "leader_id",
@@ -153,6 +155,8 @@ class Partition:
         self.leader_epoch = state.leader_epoch
         self.replicas = state.replicas
         self._isr = state.isr
+        self.is_electable = self.node_id in state.isr or self.node_id in state.elr
+        self.is_being_added = self.node_id in state.adding_replicas
         leads = self.is_leader
         keeps_leading = led and leads and epochs_on in (0, 1)
         if not keeps_leading:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.storage.disk.interface import syncing
 from kbroker.storage.errors import DiskError, DiskFull
 from kbroker.storage.log.truncation import restart, truncation
 
@@ -124,3 +125,13 @@ def truncate(partition: Partition, offset: int, now_ms: int) -> Cut:
 def start_over(partition: Partition, offset: int, now_ms: int) -> Cut:
     """Prepare a full truncation that restarts the log at `offset`."""
     return Cut(partition, restart(partition.log, offset, now_ms))
+
+
+def sync_names(partition: Partition) -> Cut:
+    """Prepare a sync of the log's directory, for which writers wait as for a truncation."""
+
+    def sync() -> None:
+        with syncing():
+            partition.log.directory.sync()
+
+    return Cut(partition, iter([sync]))

@@ -44,6 +44,7 @@ from .divergence import may_hide_divergence, truncation_offset
 from .followed_replica import RETRY_S, Following
 from .leader_offsets import EARLIEST, LATEST, leader_offset
 from .truncator import Truncator
+from .unfinished_copies import begins_copy, may_miss_deletion
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -471,7 +472,7 @@ class Fetcher:
         self._forgotten[key] = None
 
     async def _append(self, key: Key, following: Following, data: PartitionData) -> bool:
-        """Append fetched records. Return True if the log start or end offset has changed.
+        """Append fetched records. Return True if the next request must name the partition.
 
         Raises StorageError if the append fails.
         """
@@ -485,6 +486,12 @@ class Fetcher:
             if self._following.get(key) is not following:
                 return False  # others may write to it now
         following.is_verified = True
+        if records and may_miss_deletion(partition, records):
+            await self.truncator.drop_copy(following, data.log_start_offset)
+            return True
+        if records and begins_copy(partition):
+            await self.truncator.begin_copy(following)
+            return True
         if records and not partition.log.segments.active.size and not partition.log_size:
             begins_at = first_offset(records)
             if begins_at < partition.log_end_offset:

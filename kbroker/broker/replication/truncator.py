@@ -15,7 +15,7 @@ import trio
 from kbroker.common.containment import contain, contained
 from kbroker.storage.errors import DiskError, DiskFull, is_out_of_space
 
-from .divergence import start_over, truncate
+from .divergence import start_over, sync_names, truncate
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -79,6 +79,27 @@ class Truncator:
         )
         now_ms = self._around.clock.wall_ms()
         await self.start_over(following, leader_start, now_ms)
+
+    async def drop_copy(self, following: Following, leader_start: int) -> None:
+        """Empty an unfinished copy that its leader cannot complete (`may_miss_deletion`)."""
+        partition = following.partition
+        log.info(
+            "%s is emptied and restarts at offset %d: its copy began before this leader epoch, and "
+            "broker %d may have removed tombstones or transaction markers that it needs",
+            *(partition, leader_start, self._leader_id),
+        )
+        await self.start_over(following, max(leader_start, 0), self._around.clock.wall_ms())
+
+    async def begin_copy(self, following: Following) -> None:
+        """Store the leader epoch in which an empty log begins its copy (`begins_copy`)."""
+        partition = following.partition
+        try:
+            with partition.log.offline_after_error(but_disk_full=True):
+                partition.log.directory.set_copy_epoch(partition.leader_epoch)
+        except DiskError as error:
+            partition.note_failure(error)
+            raise
+        await self._carry_out(following, sync_names(partition))
 
     async def settle(self, following: Following) -> None:
         """Wait until any truncation has ended and the recovery points are checkpointed.

@@ -1,8 +1,10 @@
 """The committed records of one partition, and what each of its replicas has on disk.
 
 - A committed record leaves a replica only through retention, compaction, DeleteRecords, a
-  reassignment, an injected fault, or a `Limit`. This is checked when the bytes are removed.
-- A tombstone or a marker stays until every assigned replica that needs it has it.
+  reassignment, the restart of an unfinished copy, an injected fault, or a `Limit`. This is checked
+  when the bytes are removed.
+- A tombstone or a marker stays until every assigned replica that needs it has it. In the end, no
+  replica has a deleted value without its tombstone.
 - No member of the ISR serves a record after its deletion was acknowledged.
 - Below their high watermarks, all replicas have the same records.
 - An offset keeps its leader epoch on each replica, also after compaction has removed its record.
@@ -524,9 +526,18 @@ class History:
             self.count("replicas are equal in the end", bool(expected) and len(replicas) > 1)
             if lacking := expected - replica.files.records:
                 raise Violation(f"in the end, {replica} lacks {span(lacking)} of {self.name}")
+            if not (self.ever_destroyed or self.rewinds):
+                self._check_deleted_keys(replica)
         self.check_read_committed()
         if self.is_whole and not self.is_compacted:
             self._check_aborted(replicas, start_offset)
+
+    def _check_deleted_keys(self, replica: Replica) -> None:
+        held = {each for each in replica.files.records if each.offset >= replica.start_offset}
+        for record in set(self._latest.values()) - held:
+            earlier = {each for each in held if each.offset < record.offset}
+            if record.value is None and acts_on(record, earlier):
+                raise Violation(f"in the end, {replica} keeps what {record} of {self.name} deleted")
 
     @property
     def is_whole(self) -> bool:

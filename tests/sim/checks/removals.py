@@ -21,6 +21,7 @@ PREFIX = "removal: "
 SHOWN_FUNCTIONS = 6
 SNAPSHOT = ".checkpoint"
 TRIM = "a preallocated segment is trimmed"
+DROPPED_COPY = "a follower starts over with an unfinished copy"
 # The functions that are on the stack at each place. The first match counts.
 PLACES = {
     TRIM: ("LogSegment.deactivate",),
@@ -28,6 +29,7 @@ PLACES = {
     "retention deletes a segment": ("Maintenance._delete_old_segments_of",),
     "compaction replaces segments": ("Cleaning._replace",),
     "compaction gives up a new segment": ("Cleaning._clean", "LogSegment.unlink"),
+    DROPPED_COPY: ("Truncator.drop_copy",),
     "a follower starts over unverified": ("Truncator.start_over_unverified",),
     "a follower starts over at its leader's start": ("Truncator.truncate", "restart"),
     "a follower starts over within a batch": ("Truncator.start_over",),

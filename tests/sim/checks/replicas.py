@@ -33,7 +33,7 @@ from .history import History
 from .losses import Cause, forget_losses, note_fault, note_start, note_warning
 from .model import Model, Violation
 from .quorum import LOG as METADATA_LOG
-from .removals import PLACES, PREFIX, SNAPSHOT_PLACES, STARTS_OVER, TRIM, place_of
+from .removals import DROPPED_COPY, PLACES, PREFIX, SNAPSHOT_PLACES, STARTS_OVER, TRIM, place_of
 from .stored import CLEANED, SEGMENT, SWAPPED, segment_paths
 
 if TYPE_CHECKING:
@@ -261,6 +261,8 @@ class Replicas(Observer):
         history.has_started_over |= place is not None and place.removeprefix(PREFIX) in STARTS_OVER
         if operation in REMOVALS:
             self._look(history)
+            if place == PREFIX + DROPPED_COPY and history.state:
+                replica.is_discarded |= node.id not in history.state.eligible
             if directory == path:
                 replica.files.find_successor()
             if replica.partition is None:

@@ -269,6 +269,15 @@ async def test_a_moved_log_keeps_the_leader_epochs_whose_first_batches_are_compa
     assert log.epochs.entries == LeaderEpochCache(rig.disk, log.directory.path).entries == epochs
 
 
+async def test_an_unfinished_copy_keeps_its_epoch_through_a_move_and_a_restart(
+    nursery: trio.Nursery,
+) -> None:
+    rig = MovablePartition(replicas=(2, NODE_ID))
+    rig.partition.log.directory.set_copy_epoch(7)
+    await moved(rig, nursery)
+    assert rig.restarted(TARGET).partition.log.directory.copy_epoch == 7
+
+
 async def test_a_completed_transaction_is_not_left_unstable_in_the_moved_log(
     nursery: trio.Nursery,
 ) -> None:
