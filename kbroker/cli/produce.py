@@ -6,6 +6,7 @@ import json
 import random
 import sys
 from contextlib import closing, suppress
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 import trio
@@ -29,22 +30,24 @@ from kbroker.client.record_json.exports import FORM_FIELDS
 from kbroker.client.record_json.forms import (
     SCHEMA_FIELDS,
     GivenRecord,
+    given_record,
     is_exported,
     likely_schema_id,
     own_fields,
     parse_record,
+    plain_runs,
 )
 from kbroker.client.record_json.input import JsonInput
 from kbroker.client.record_json.notes import Notes
 from kbroker.client.records.producer import ALL_REPLICAS, Producer
-from kbroker.common.inputs import UserError
+from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
 from kbroker.storage.record.compression import Codec
 
 from .shared.options.arguments import at_least, parse_settings
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Callable
     from contextlib import AbstractAsyncContextManager
 
     from kbroker.cli.shared.streams.progress import Meter
@@ -55,6 +58,7 @@ STALLED_S = 6.0  # before a missing quorum is suspected
 IDLE_S = 3.0  # before the user is told that records wait for the end of the input
 HELD_NOTICE = "Records with a schema are sent when the input ends. --stream sends them at once."
 ENCODING_FIX = "--encoding cp1252 converts Windows text."
+_ID_NOTE = "schema id"
 ACKS = {"all": ALL_REPLICAS, "-1": ALL_REPLICAS, "1": 1, "0": 0}
 
 _EPILOG = """\
@@ -236,14 +240,13 @@ class _Lines:
             else parse_time_ms(arguments.timestamp, "--timestamp")
         )
         self.topic: str = arguments.topic
-        self._number = 0
+        self._splitter = LineSplitter(arguments)
+        self._count = 0
         self._json = JsonInput("Line", ENCODING_FIX)
         self._notes = Notes(lambda text: print(printable(text), file=sys.stderr), advise_option)
         self._context = schema_context(arguments)._replace(is_file=True)
-        self._defaults = {
-            **self._context.defaults,
-            **{n: getattr(arguments, n) for n in FORM_FIELDS},
-        }
+        named = {n: form for n in FORM_FIELDS if (form := getattr(arguments, n)) is not None}
+        self._defaults = {**self._context.defaults, **named}
         if self._key is not None:  # a key that is replaced is no reason to refuse a record
             self._defaults["key_encoding"] = "text"
         self._has_schema = bool(self._context.defaults or self._context.encodes_values)
@@ -252,65 +255,90 @@ class _Lines:
         self.has_met_schema = self._has_schema
 
     def convert(
-        self,
-        lines: Iterable[bytes],
-        cluster: Cluster,
-        partition_count: int,
-        records: list[GivenRecord],
+        self, data: bytes, cluster: Cluster, partition_count: int, records: list[GivenRecord]
     ) -> None:
-        """Add the records of lines to `records`. Blocks. Raises UserError at an invalid line."""
-        read = self._json_records(lines, cluster) if self._is_json else self._records(lines)
+        """Add the records of the lines that `data` completes. Empty `data` ends the input.
+
+        Blocks. Raises UserError at an invalid line, after adding those before it.
+        """
+        lines = self._splitter.lines(data)
         with self._encoder.working():
-            for where, given in read:
-                record = self._encoder.choose(self._with_options(given, where, partition_count))
-                self.has_met_schema |= bool(record.unencoded)
-                records.append(self._encoder.encode(record) if record.unencoded else record)
+            if self._is_json:
+                self._add_json(lines, cluster, partition_count, records)
+            else:
+                self._add_text(lines, records)
+        self._count += len(lines)
+        if not data:
+            self._json.finish()
 
-    def finish(self) -> None:
-        """Raise UserError if the input has ended in the middle of JSON."""
-        self._json.finish()
+    def _add_text(self, lines: list[bytes], records: list[GivenRecord]) -> None:
+        """Add a record for each line, except for a blank one that cannot be a record."""
+        key, separator, null, has_schema = self._key, self._separator, self._null, self._has_schema
+        headers, timestamp_ms, partition = self._headers, self._timestamp_ms, self._partition
+        for number, line in enumerate(lines, self._count + 1):
+            value = line
+            if separator is not None:
+                key, found, value = line.partition(separator)
+                if not found and not line.strip():
+                    continue
+                if not found:
+                    raise UserError(
+                        f"Line {number} does not contain the key separator "
+                        f"{separator.decode(errors='replace')!r}."
+                    )
+            own_key, own_value = None if key == null else key, None if value == null else value
+            if not has_schema:
+                record = (own_key, own_value, headers, timestamp_ms, partition, ())
+                records.append(given_record(record))
+            elif line.strip():
+                fields = {"key": own_key, "value": own_value}
+                records.append(
+                    self._finished(parse_record(fields, f"Line {number}", self._context))
+                )
 
-    def _records(self, lines: Iterable[bytes]) -> Iterator[tuple[str, GivenRecord]]:
-        """Yield a record for each line, except for a blank one that cannot be a record."""
-        for line in lines:
-            self._number += 1
-            if (not line or line.isspace()) and (
-                self._has_schema or (self._separator is not None and self._separator not in line)
-            ):
-                continue
-            where = f"Line {self._number}"
-            yield where, self._parse(line, where)
+    def _add_json(
+        self, lines: list[bytes], cluster: Cluster, partition_count: int, records: list[GivenRecord]
+    ) -> None:
+        texts: list[str] = []
+        with suppress(UnicodeDecodeError):  # reported below, after the lines before it
+            texts.extend(map(_json_text, lines))
+        context, is_placed = self._context, self._repartition or self._partition is not None
+        partition_max = PARTITION_COUNT_MAX if is_placed else partition_count - 1
+        has_options = is_placed or self._headers or self._timestamp_ms is not None
+        plain = context._replace(
+            defaults=self._defaults,
+            stores_json=self._encoder.has_no_subjects,
+            keeps_ids=context.keeps_ids or (not context.has_registry and _ID_NOTE in self._notes),
+        )
+        for chunk in self._json.read(texts):
+            for run in plain_runs(chunk.values, plain, partition_max):
+                if isinstance(run, list):
+                    records += map(self._with_options, run) if has_options else run
+                    continue
+                given = self._parse_json(chunk.values[run], where := chunk.where(run), cluster)
+                if given.partition is not None and given.partition > partition_max:
+                    raise UserError(
+                        f"{where}: there is no partition {given.partition}. The partitions of "
+                        f"{self.topic} are 0 to {partition_max}. --repartition lets keys decide."
+                    )
+                records.append(self._finished(given))
+        if len(texts) < len(lines):
+            raise UserError(f"Line {self._count + len(texts) + 1} is not UTF-8. {ENCODING_FIX}")
 
-    def _json_records(
-        self, lines: Iterable[bytes], cluster: Cluster
-    ) -> Iterator[tuple[str, GivenRecord]]:
-        for line in lines:
-            self._number += 1
-            # As `json.loads` decodes, which drops the byte order marks of concatenated files.
-            encoding = json.detect_encoding(line)
-            errors = "surrogateescape" if encoding.startswith("utf-8") else "surrogatepass"
-            try:
-                text = line.decode(encoding, errors)
-            except UnicodeDecodeError as error:
-                raise UserError(f"Line {self._number} is not UTF-8. {ENCODING_FIX}") from error
-            for where, fields in self._json.read(text):
-                yield where, self._parse_json(fields, where, cluster)
+    def _finished(self, given: GivenRecord) -> GivenRecord:
+        """Apply the options to a record, and encode the parts that have a schema."""
+        record = self._encoder.choose(self._with_options(given))
+        self.has_met_schema |= bool(record.unencoded)
+        return self._encoder.encode(record) if record.unencoded else record
 
-    def _with_options(self, given: GivenRecord, where: str, partition_count: int) -> GivenRecord:
-        """Apply the options that hold for every record. Raises UserError."""
-        timestamp_ms, partition = given.timestamp_ms, given.partition
+    def _with_options(self, given: GivenRecord) -> GivenRecord:
+        key, value, headers, timestamp_ms, partition, unencoded = given
         if self._timestamp_ms is not None:
             timestamp_ms = self._timestamp_ms
-        if self._partition is not None:
+        if self._repartition or self._partition is not None:
             partition = self._partition
-        if partition is not None and partition >= partition_count:
-            raise UserError(
-                f"{where}: there is no partition {partition}. The partitions of "
-                f"{self.topic} are 0 to {partition_count - 1}. --repartition lets keys decide."
-            )
-        headers = given.headers + self._headers
-        return GivenRecord(
-            given.key, given.value, headers, timestamp_ms, partition, given.unencoded
+        return given_record(
+            (key, value, headers + self._headers, timestamp_ms, partition, unencoded)
         )
 
     def _parse_json(self, record: object, where: str, cluster: Cluster) -> GivenRecord:
@@ -325,32 +353,18 @@ class _Lines:
         is_unchecked = not (self._context.has_registry or self._context.keeps_ids)
         if is_unchecked and is_exported(fields) and (schema_id := likely_schema_id(given)):
             self._notes.add(
-                "schema id",
+                _ID_NOTE,
                 f"{where} keeps the schema id {schema_id}. If the topic has another registry than "
                 "the export, add --registry-url URL. --keep-schema-ids omits this warning.",
             )
-        return given._replace(partition=None) if self._repartition else given
+        return given
 
-    def _parse(self, line: bytes, where: str) -> GivenRecord:
-        key, value = self._key, line
-        if self._separator is not None:
-            key, found, value = line.partition(self._separator)
-            if not found:
-                raise UserError(
-                    f"{where} does not contain the key separator "
-                    f"{self._separator.decode(errors='replace')!r}."
-                )
-        given = GivenRecord(
-            None if key == self._null else key,
-            None if value == self._null else value,
-            [],
-            None,
-            None,
-        )
-        if not self._has_schema:
-            return given
-        fields = {"key": given.key, "value": given.value}
-        return parse_record(fields, where, self._context)
+
+def _json_text(line: bytes) -> str:
+    """Decode as `json.loads` does, which drops the byte order marks of concatenated files."""
+    encoding = "utf-8" if line.startswith(b'{"') else json.detect_encoding(line)
+    is_wide = encoding not in ("utf-8", "utf-8-sig")
+    return line.decode(encoding, "surrogatepass" if is_wide else "surrogateescape")
 
 
 def _encoded(text: str | None) -> bytes | None:
@@ -421,92 +435,74 @@ async def _produce(
     try:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(warn_of_lost_quorum, producer, lambda: open_cluster(arguments))
-            await _send_with_progress(
-                cluster, producer, LineSplitter(arguments), lines, source, expiry
-            )
+            await _Sending(cluster, producer, lines, source, expiry).run()
             nursery.cancel_scope.cancel()
     except BaseExceptionGroup as group:
         raise first_of(group) from None
 
 
-async def _send_with_progress(
-    cluster: Cluster,
-    producer: Producer,
-    splitter: LineSplitter,
-    lines: _Lines,
-    source: Source,
-    expiry: Expiry,
-) -> None:
-    with meter("produce", source.size_bytes, other_is_terminal=source.is_terminal) as progress:
-        try:
-            with closing(Held()) as held:
-                await _send_all(cluster, producer, splitter, lines, source, expiry, progress, held)
-        except UserError as error:
-            await producer.flush()
-            if lines.has_met_schema and not producer.sent_count:
-                raise UserError(f"{error} Nothing was sent.") from error
-            sent = count_text(producer.sent_count, "record was", "records were")
-            raise UserError(f"{error} Before that, {sent} sent.") from error
-
-
-async def _send_all(
-    cluster: Cluster,
-    producer: Producer,
-    splitter: LineSplitter,
-    lines: _Lines,
-    source: Source,
-    expiry: Expiry,
-    progress: Meter,
-    held: Held,
-) -> None:
-    """Send every input line as a record. Raises UserError if the input is unreadable or invalid.
+@dataclass(slots=True)
+class _Sending:
+    """Sends every input line as a record.
 
     From the first record with a schema on, nothing is sent until all of the input is known to fit,
     unless it is typed or streamed.
     """
-    read_bytes, has_told = 0, False
-    may_hold = not lines.is_streamed and not source.is_terminal
-    count = producer.partition_count
 
-    def read(records: list[GivenRecord]) -> int:
-        nonlocal has_told
-        if held and not has_told and not source.has_more(IDLE_S):
-            has_told = True
+    cluster: Cluster
+    producer: Producer
+    lines: _Lines
+    source: Source
+    expiry: Expiry
+    held: Held = field(default_factory=Held)
+    has_told: bool = False  # that records are held
+
+    async def run(self) -> None:
+        """Raise UserError if the input is unreadable or invalid."""
+        source, producer = self.source, self.producer
+        with meter("produce", source.size_bytes, other_is_terminal=source.is_terminal) as progress:
+            try:
+                with closing(self.held):
+                    await self._send_all(progress)
+            except UserError as error:
+                if self.lines.has_met_schema and not producer.sent_count:
+                    raise UserError(f"{error} Nothing was sent.") from error
+                sent = count_text(producer.sent_count, "record was", "records were")
+                raise UserError(f"{error} Before that, {sent} sent.") from error
+
+    async def _send_all(self, progress: Meter) -> None:
+        read_bytes, size = 0, None
+        while size != 0:
+            records: list[GivenRecord] = []
+            try:
+                size = await trio.to_thread.run_sync(self._read, records, abandon_on_cancel=True)
+            except UserError:
+                if not self._is_holding():
+                    await self.expiry.check(records)
+                    await self._send(records)
+                raise
+            await self.expiry.check(records)
+            if self._is_holding():
+                self.held.add(records)
+            else:
+                await self._send(records)
+            read_bytes += size
+            progress.update(read_bytes, self.producer.sent_count, read_bytes)
+        for records in self.held.chunks():
+            await self._send(records)
+            progress.update(read_bytes, self.producer.sent_count, read_bytes)
+
+    def _read(self, records: list[GivenRecord]) -> int:
+        """Add the next chunk's records, and return its size. Blocks."""
+        if self.held and not self.has_told and not self.source.has_more(IDLE_S):
+            self.has_told = True
             print(HELD_NOTICE, file=sys.stderr)
-        data = source.read_some()
-        lines.convert(splitter.lines(data), cluster, count, records)
-        if not data:
-            lines.finish()
+        data = self.source.read_some()
+        self.lines.convert(data, self.cluster, self.producer.partition_count, records)
         return len(data)
 
-    while True:
-        records: list[GivenRecord] = []
-        try:
-            size = await trio.to_thread.run_sync(read, records, abandon_on_cancel=True)
-        except UserError:
-            if not (may_hold and lines.has_met_schema):
-                await expiry.check(records)
-                await _send(producer, records)
-            raise
-        await expiry.check(records)
-        if may_hold and lines.has_met_schema:
-            held.add(records)
-        else:
-            await _send(producer, records)
-        read_bytes += size
-        progress.update(read_bytes, producer.sent_count, read_bytes)
-        if not size:
-            break
-    for records in held.chunks():
-        await _send(producer, records)
-        progress.update(read_bytes, producer.sent_count, read_bytes)
+    def _is_holding(self) -> bool:
+        return self.lines.has_met_schema and not (self.lines.is_streamed or self.source.is_terminal)
 
-
-async def _send(producer: Producer, records: list[GivenRecord]) -> None:
-    now = now_ms()
-    for each in records:
-        timestamp_ms = now if each.timestamp_ms is None else each.timestamp_ms
-        producer.send(timestamp_ms, each.key, each.value, each.headers, each.partition)
-        if producer.buffered_bytes >= BUFFER_BYTES_MAX:
-            await producer.flush()
-    await producer.flush()
+    async def _send(self, records: list[GivenRecord]) -> None:
+        await self.producer.write(records, now_ms(), BUFFER_BYTES_MAX)

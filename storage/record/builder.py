@@ -7,6 +7,7 @@ batches (leader change, snapshot header and footer, transaction markers) are ord
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING
 
 from .batch import (
@@ -33,14 +34,13 @@ from .batch import (
 )
 from .compression import Codec, compress
 from .crc import crc32c
-from .varint import append_varint, varint_size
+from .scanning import scanner
+from .varint import append_varint
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from .compression import Buffer
-
-_ONE_BYTE_VARINT_END = 64
 
 
 class NewRecord:
@@ -69,24 +69,7 @@ def record_size(
     headers: Sequence[tuple[str, bytes | None]] = (),
 ) -> int:
     """Return the size of a record in an uncompressed batch."""
-    size = 1 + varint_size(timestamp_delta) + varint_size(offset_delta)
-    size += _sized_length(key) + _sized_length(value) + varint_size(len(headers))
-    for header_key, header_value in headers:
-        size += _sized_length(header_key.encode("utf-8", "surrogateescape"))
-        size += _sized_length(header_value)
-    return varint_size(size) + size
-
-
-def _sized_length(data: bytes | None) -> int:
-    return 1 if data is None else varint_size(len(data)) + len(data)
-
-
-def _append_sized(out: bytearray, data: bytes | None) -> None:
-    if data is None:
-        out.append(1)  # the varint of -1
-    else:
-        append_varint(out, len(data))
-        out += data
+    return len(scanner.encode_record(offset_delta, timestamp_delta, key, value, headers))
 
 
 def append_record(
@@ -98,23 +81,7 @@ def append_record(
     headers: Sequence[tuple[str, bytes | None]] = (),
 ) -> None:
     """Add a record to the uncompressed payload of a batch."""
-    if 0 <= timestamp_delta | offset_delta < _ONE_BYTE_VARINT_END:
-        body = bytearray((0, timestamp_delta << 1, offset_delta << 1))
-    else:
-        body = bytearray(1)  # attributes
-        append_varint(body, timestamp_delta)
-        append_varint(body, offset_delta)
-    _append_sized(body, key)
-    _append_sized(body, value)
-    if headers:
-        append_varint(body, len(headers))
-        for header_key, header_value in headers:
-            _append_sized(body, header_key.encode("utf-8", "surrogateescape"))
-            _append_sized(body, header_value)
-    else:
-        body.append(0)
-    append_varint(out, len(body))
-    out += body
+    out += scanner.encode_record(offset_delta, timestamp_delta, key, value, headers)
 
 
 class BatchBuilder:
@@ -132,17 +99,6 @@ class BatchBuilder:
     def size_bytes(self) -> int:
         return HEADER + len(self.payload)
 
-    def size_with(
-        self,
-        timestamp: int,
-        key: bytes | None,
-        value: bytes | None,
-        headers: Sequence[tuple[str, bytes | None]] = (),
-    ) -> int:
-        """Return the value that `size_bytes` would have after adding this record."""
-        delta = timestamp - self.base_timestamp if self.record_count else 0
-        return self.size_bytes + record_size(self.record_count, delta, key, value, headers)
-
     def append(
         self,
         timestamp: int,
@@ -154,13 +110,7 @@ class BatchBuilder:
         offset_delta = self.record_count
         if offset_delta == INT32_MAX:
             raise ValueError("a batch is full")
-        if not offset_delta:
-            self.base_timestamp = timestamp
-        if timestamp > self.max_timestamp:
-            self.max_timestamp = timestamp
-        timestamp_delta = timestamp - self.base_timestamp
-        append_record(self.payload, offset_delta, timestamp_delta, key, value, headers)
-        self.record_count = offset_delta + 1
+        scanner.append(self, sys.maxsize, timestamp, key, value, headers)
         return offset_delta
 
     def append_copied(self, timestamp: int, content: Buffer) -> None:

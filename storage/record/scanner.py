@@ -1,4 +1,4 @@
-"""The loops over all records of an uncompressed payload: validation, reading, search, compaction.
+"""The loops over all records of an uncompressed payload: to check, read, search, compact and write.
 
 The build compiles this module with mypyc, so it imports nothing of kbroker. Call it through
 `scanning`, which chooses the compiled copy if there is one. `record.spans` is the plain decoder,
@@ -7,19 +7,27 @@ and defines which records are valid.
 Compiled code still checks every index, but an `i64` wraps around. So only positions, counts and
 32-bit fields have that type, and timestamps and offsets are Python's integers.
 
-Each function raises IndexError if the payload ends early, and ValueError if a field that it reads
-is malformed.
+Reading raises IndexError if the payload ends early, and ValueError if a field is malformed.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Protocol
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
     from mypy_extensions import i64
 
 REJECTED_MAX: Final = 10_000
 _NO_TIMESTAMP: Final = -1
+_TIMESTAMP_MAX: Final = (1 << 63) - 1
+_PLAIN_FIELDS: Final = frozenset(
+    ("topic", "partition", "offset", "timestamp", "timestamp_type", "key", "value", "headers")
+)
+_MURMUR: Final = 0x5BD1E995
+_ENCODED_MAX: Final = 4096
+_ENCODED: Final[dict[int, bytes]] = {}  # recent varints, since lengths and deltas repeat
 
 # The arguments of `check` from `base_timestamp` to `needs_key`.
 Rules = tuple[int, int, int, bool]
@@ -32,9 +40,21 @@ Checked = tuple[int, bool, list[Rejected], bool]
 Retained = tuple[int, int, int]
 # A record's offset delta, timestamp delta and key, and the positions of the key's size and its end.
 Keyed = tuple[int, int, bytes | None, int, int]
-Headers = tuple[tuple[str, bytes | None], ...]
+Header = tuple[str, bytes | None]
+Headers = tuple[Header, ...]
 # The offsets, timestamps, keys, values and headers of a batch's records.
 Columns = tuple[list[int], list[int], list[bytes | None], list[bytes | None], list[Headers]]
+# A record to write: its key, value, headers, timestamp and partition, and a field for the caller.
+New = tuple[bytes | None, bytes | None, "Sequence[Header]", int | None, int | None, object]
+
+
+class OpenBatch(Protocol):
+    """The state of a `BatchBuilder`."""
+
+    payload: bytearray
+    record_count: int
+    base_timestamp: int
+    max_timestamp: int
 
 
 def check(
@@ -219,14 +239,135 @@ def retain(
 def join(data: bytes, retained: list[Retained], deltas: list[int]) -> bytes:
     """Return a payload of the `retained` records, with `deltas` as their timestamp deltas."""
     pieces: list[bytes] = []
-    encoded: dict[int, bytes] = {}
     for index, (at, end, _) in enumerate(retained):
-        delta = _encode(deltas[index], encoded)
-        pieces.append(_encode(1 + len(delta) + end - at, encoded))
+        delta = _encode(deltas[index])
+        pieces.append(_encode(1 + len(delta) + end - at))
         pieces.append(b"\0")  # the attributes
         pieces.append(delta)
         pieces.append(data[at:end])
     return b"".join(pieces)
+
+
+def take_plain(
+    objects: list[object],
+    start: int,
+    partition_max: int,
+    read_part: Callable[[object], bytes | None],
+    read_headers: Callable[[object], list[Header]],
+    found: list[New],
+) -> None:
+    """Add the objects from `start` on to `found`, while they are records in kbroker's own form.
+
+    The two functions convert all but text, and may raise. Raises UnicodeError for a surrogate.
+    """
+    for index in range(start, len(objects)):
+        fields = objects[index]
+        if not (
+            isinstance(fields, dict) and "value" in fields and _PLAIN_FIELDS.issuperset(fields)
+        ):
+            return
+        if "offset" in fields and "timestamp_type" not in fields:  # another tool's export
+            return
+        timestamp, partition = fields.get("timestamp"), fields.get("partition")
+        if not (_is_within(timestamp, _TIMESTAMP_MAX) and _is_within(partition, partition_max)):
+            return
+        key, value = _part(fields.get("key"), read_part), _part(fields["value"], read_part)
+        headers = fields.get("headers")
+        found.append(
+            (key, value, read_headers(headers) if headers else [], timestamp, partition, ())
+        )
+
+
+def fill(
+    records: Sequence[New],
+    start: int,
+    batches: dict[int, OpenBatch],
+    payload_max: i64,
+    now: int,
+    keyless_partition: int,
+    partition_count: int,
+) -> tuple[int, int]:
+    """Add records from `start` on to their partitions' batches, until one finds none with room.
+
+    Returns the index of that record, or the length of `records`, and the number of bytes added.
+    """
+    added = 0
+    for index in range(start, len(records)):
+        key, value, headers, given, partition, _ = records[index]
+        if partition is None:
+            partition = (
+                keyless_partition if key is None else partition_for_key(key, partition_count)
+            )
+        batch = batches.get(partition)
+        timestamp = now if given is None else given
+        size = 0 if batch is None else append(batch, payload_max, timestamp, key, value, headers)
+        if not size:
+            return index, added
+        added += size
+    return len(records), added
+
+
+def append(
+    batch: OpenBatch,
+    payload_max: i64,
+    timestamp: int,
+    key: bytes | None,
+    value: bytes | None,
+    headers: Sequence[Header],
+) -> int:
+    """Add a record and return its size, or return 0 if it does not fit. The first always fits."""
+    count, payload = batch.record_count, batch.payload
+    if not count:
+        batch.base_timestamp = timestamp
+    record = encode_record(count, timestamp - batch.base_timestamp, key, value, headers)
+    if count and len(payload) + len(record) > payload_max:
+        return 0
+    if timestamp > batch.max_timestamp:
+        batch.max_timestamp = timestamp
+    payload += record
+    batch.record_count = count + 1
+    return len(record)
+
+
+def encode_record(
+    offset_delta: int,
+    timestamp_delta: int,
+    key: bytes | None,
+    value: bytes | None,
+    headers: Sequence[Header],
+) -> bytes:
+    """Return a record as it stands in a payload."""
+    pieces = [b"\0", _encode(timestamp_delta), _encode(offset_delta)]
+    _add_field(pieces, key)
+    _add_field(pieces, value)
+    pieces.append(_encode(len(headers)))
+    for name, content in headers:
+        _add_field(pieces, name.encode("utf-8", "surrogateescape"))
+        _add_field(pieces, content)
+    body = b"".join(pieces)
+    return _encode(len(body)) + body
+
+
+def partition_for_key(key: bytes, partition_count: int) -> int:
+    return (murmur2(key) & 0x7FFF_FFFF) % partition_count
+
+
+def murmur2(data: bytes) -> int:
+    """Compute Kafka's unsigned 32-bit murmur2 (org.apache.kafka.common.utils.Utils.murmur2)."""
+    state: i64 = 0x9747B28C ^ len(data)
+    word: i64 = 0
+    shift: i64 = 0
+    for byte in data:
+        word |= byte << shift
+        shift += 8
+        if shift == 32:
+            word = word * _MURMUR & 0xFFFF_FFFF
+            state = (state * _MURMUR ^ (word ^ word >> 24) * _MURMUR) & 0xFFFF_FFFF
+            word = shift = 0
+    if shift:
+        state = (state ^ word) * _MURMUR & 0xFFFF_FFFF
+    state = (state ^ state >> 13) * _MURMUR & 0xFFFF_FFFF
+    return state ^ state >> 15
 
 
 def _begin_record(data: bytes, start: i64) -> tuple[i64, i64, int]:
@@ -315,9 +456,25 @@ def _varint(data: bytes, at: i64) -> tuple[i64, i64]:
     raise ValueError("varint longer than 5 bytes")
 
 
-def _encode(value: int, encoded: dict[int, bytes]) -> bytes:
-    """Return `value` as a zigzag varint. Lengths and deltas repeat, so `encoded` keeps them."""
-    found = encoded.get(value)
+def _is_within(number: object, maximum: int) -> bool:
+    return number is None or (type(number) is int and 0 <= number <= maximum)
+
+
+def _part(content: object, read: Callable[[object], bytes | None]) -> bytes | None:
+    if isinstance(content, str) and not content.startswith("\0"):  # as a schema id does
+        return content.encode()
+    return None if content is None else read(content)
+
+
+def _add_field(pieces: list[bytes], content: bytes | None) -> None:
+    pieces.append(_encode(-1 if content is None else len(content)))
+    if content is not None:
+        pieces.append(content)
+
+
+def _encode(value: int) -> bytes:
+    """Return `value` as a zigzag varint."""
+    found = _ENCODED.get(value)
     if found is None:
         rest = value << 1 if value >= 0 else (-value << 1) - 1
         groups = []
@@ -325,5 +482,7 @@ def _encode(value: int, encoded: dict[int, bytes]) -> bytes:
             groups.append(rest & 0x7F | 0x80)
             rest >>= 7
         groups.append(rest)
-        found = encoded[value] = bytes(groups)
+        if len(_ENCODED) >= _ENCODED_MAX:
+            _ENCODED.clear()
+        found = _ENCODED[value] = bytes(groups)
     return found

@@ -21,12 +21,6 @@ def append_varint(out: bytearray, value: int) -> None:
     out.append(value)
 
 
-def varint_size(value: int) -> int:
-    """Return the size of `value` as a zigzag varint."""
-    value = value << 1 if value >= 0 else (-value << 1) - 1
-    return (value.bit_length() + 6) // 7 or 1
-
-
 def read_varint(
     data: bytes | bytearray | memoryview, position: int, bytes_max: int = VARINT_BYTES_MAX
 ) -> tuple[int, int]:

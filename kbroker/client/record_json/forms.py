@@ -21,24 +21,33 @@ from __future__ import annotations
 import binascii
 import json
 from base64 import b64decode, b64encode
+from contextlib import suppress
 from enum import Enum, auto
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from kbroker.client.records.schema_ids import may_be_number, schema_header_name, schema_id_in
+from kbroker.client.records.schema_ids import (
+    HEADER_SUFFIX,
+    may_be_number,
+    schema_header_name,
+    schema_id_in,
+)
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
 from kbroker.common.text import cut, suggestion
 from kbroker.storage.record.batch import TimestampType
+from kbroker.storage.record.scanning import scanner
 
 from .exports import FORM_FIELDS, convert
+from .exports.redpanda_console import is_wrapper
 from .exports.source import PARTS as PARTS
 from .exports.source import TOOL_FIELD, Tool
 from .text import json_bytes
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Iterator, Mapping
 
     from kbroker.client.records.reading import ConsumedRecord
+    from kbroker.storage.record.scanner import New
 
     from .notes import Notes
 
@@ -154,6 +163,10 @@ class GivenRecord(NamedTuple):
     unencoded: tuple[JsonPart, ...] = ()  # these parts are None until they are encoded
 
 
+# Makes a GivenRecord of a tuple of all its fields, three times as fast as the constructor.
+given_record: Callable[[New], GivenRecord] = partial(tuple.__new__, GivenRecord)
+
+
 def record_fields(
     record: ConsumedRecord, show: Callable[[bytes | None], object] = lambda content: content
 ) -> dict[str, Any]:
@@ -176,6 +189,46 @@ def parse_json(text: str | bytes, where: str) -> Any:
         return json.loads(text)
     except (ValueError, RecursionError) as error:
         raise UserError(f"{where} is not JSON: {error}.") from error
+
+
+def plain_runs(
+    objects: list[object], context: SchemaContext, partition_max: int = PARTITION_COUNT_MAX
+) -> Iterator[list[GivenRecord] | int]:
+    """Convert a chunk's plain records, which need no other form, schema, warning or refusal.
+
+    Yields each run of them as a list, and the index of each other object, for `own_fields`.
+    """
+
+    def read_part(content: object) -> bytes | None:
+        may_have_schema = context.has_registry or not context.stores_json
+        if is_json(content) and (may_have_schema or is_wrapper(content)):
+            raise _NotPlain
+        part = _content(content, "")
+        if not context.keeps_ids and part and part[0] == 0 and _framed_id(part, [], ""):
+            raise _NotPlain
+        return part
+
+    def read_headers(given: object) -> Headers:
+        headers = _headers(given, "")
+        if not context.keeps_ids and any(name.endswith(HEADER_SUFFIX) for name, _ in headers):
+            raise _NotPlain
+        return headers
+
+    index = 0
+    while index < len(objects):
+        found: list[New] = []
+        if not (context.defaults or context.encodes_values):
+            with suppress(_NotPlain, UserError, UnicodeError):  # `parse_record` words the refusal
+                scanner.take_plain(objects, index, partition_max, read_part, read_headers, found)
+        if found:
+            yield list(map(given_record, found))
+        if (index := index + len(found)) < len(objects):
+            yield index
+        index += 1
+
+
+class _NotPlain(Exception):
+    """Ends a run of plain records."""
 
 
 def own_fields(
@@ -243,12 +296,7 @@ def parse_record(
     """Check the fields of a record. Raises UserError, whose message begins with `where`."""
     if "value" not in record:
         raise _not_a_record(where)
-    headers = record.get("headers") or []
-    if isinstance(headers, dict):
-        headers = list(headers.items())
-    if not isinstance(headers, list):
-        raise UserError(f"{where}: headers must be [[name, value], ...] or an object.")
-    headers = [_header(header, where) for header in headers]
+    headers = _headers(record.get("headers") or [], where)
     unencoded = () if context is None else json_parts(record, headers, where, context)
     if unencoded:
         record = record | {each.name: None for each in unencoded}
@@ -419,7 +467,7 @@ def is_json(content: object) -> bool:
     """Return True unless a key or value has one of the forms of bytes."""
     if isinstance(content, dict):
         return len(content) != 1 or "base64" not in content
-    return content is not None and not isinstance(content, str | bytes)
+    return content is not None and not isinstance(content, (str, bytes))
 
 
 def bytes_json(data: bytes | None) -> Any:
@@ -458,6 +506,13 @@ def _bytes(value: object, where: str) -> bytes | None:
     is_bare = isinstance(value, dict | list | tuple) and is_json(value) and where.endswith(PARTS)
     hint = ' Other JSON goes into {"value": ...}.' if is_bare else ""
     raise UserError(f'{where} must be a string, null or {{"base64": "..."}}.{hint}')
+
+
+def _headers(headers: object, where: str) -> Headers:
+    if not isinstance(headers, dict | list):
+        raise UserError(f"{where}: headers must be [[name, value], ...] or an object.")
+    listed = headers.items() if isinstance(headers, dict) else headers
+    return [_header(header, where) for header in listed]
 
 
 def _header(header: object, where: str) -> tuple[str, bytes | None]:

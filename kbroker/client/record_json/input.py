@@ -11,10 +11,11 @@ from __future__ import annotations
 
 import json
 import re
+from contextlib import suppress
 from decimal import Decimal
 from enum import Enum, auto
 from io import StringIO
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.common.inputs import UserError
 
@@ -24,7 +25,7 @@ from .exports.source import NOT_UTF_8
 from .forms import is_json
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterator, Sequence
 
 VALUE_CHARACTERS_MAX: Final = 64 * 1024 * 1024  # of a value on several lines
 _NOT_SPACE: Final = re.compile(r"\S")
@@ -50,11 +51,22 @@ _PUNCTUATION: Final = {
 }
 
 
-class JsonInput:
-    """Converts lines to values, each with the words that say where it begins, such as "Line 3".
+class Chunk(NamedTuple):
+    """A value, or several that each fill one of consecutive lines."""
 
-    Its methods raise UserError, which names the line.
-    """
+    values: list[object]
+    line_name: str
+    first_number: int
+    column: int = 0  # of a value that follows another on its line
+
+    def where(self, index: int = 0) -> str:
+        """Say where a value begins, such as "Line 3"."""
+        line = f"{self.line_name} {self.first_number + index}"
+        return f"{line}, column {self.column}" if self.column else line
+
+
+class JsonInput:
+    """Converts lines to values. Its methods raise UserError, which names the line."""
 
     def __init__(self, line_name: str, encoding_fix: str = "Save the file as UTF-8.") -> None:
         """`line_name` stands before a line's number, as in "The seed a.json, line"."""
@@ -65,32 +77,45 @@ class JsonInput:
         self._place = _Place.OUTSIDE_ARRAY
         self._array_where = ""
         self._unfinished: _Unfinished | None = None
+        self._decoder = _Decoder()
 
-    def read_all(self, lines: Iterable[str]) -> Iterator[tuple[str, object]]:
-        for line in lines:
-            yield from self.read(line)
+    def read_all(self, lines: Sequence[str]) -> Iterator[tuple[str, object]]:
+        """Yield each value of a whole input, after the words that say where it begins."""
+        for chunk in self.read(lines):
+            yield from zip(map(chunk.where, range(len(chunk.values))), chunk.values, strict=True)
         self.finish()
 
-    def read(self, line: str) -> Iterator[tuple[str, object]]:
-        """Yield the values that end on the next line."""
+    def read(self, lines: Sequence[str]) -> Iterator[Chunk]:
+        """Yield the values that end on the next lines."""
+        index = 0
+        while index < len(lines):
+            is_outside = self._unfinished is None and self._place is _Place.OUTSIDE_ARRAY
+            if is_outside and (objects := self._decoder.whole_lines(lines, index)):
+                yield Chunk(objects, self._line_name, self._number + 1)
+                self._number += len(objects)
+                index += len(objects)
+            else:
+                yield from self._read_line(lines[index])
+                index += 1
+
+    def _read_line(self, line: str) -> Iterator[Chunk]:
         self._number += 1
-        is_utf_8 = line.isascii() or not NOT_UTF_8.search(line)
         if self._unfinished is None or not self._not_utf_8:
-            self._not_utf_8 = 0 if is_utf_8 else self._number
-        for where, value in self._values(line):
-            if self._not_utf_8 and not is_from_kcat(value):
+            self._not_utf_8 = 0 if line.isascii() or not NOT_UTF_8.search(line) else self._number
+        for chunk in self._values(line):
+            if self._not_utf_8 and not is_from_kcat(chunk.values[0]):
                 place = f"{self._line_name} {self._not_utf_8}"
                 raise UserError(f"{place} is not UTF-8. {self._encoding_fix}")
-            if not is_progress(value):
-                yield where, value
+            if not is_progress(chunk.values[0]):
+                yield chunk
 
-    def _values(self, line: str) -> Iterator[tuple[str, object]]:
+    def _values(self, line: str) -> Iterator[Chunk]:
         line_where, position, is_first = f"{self._line_name} {self._number}", 0, True
         if (unfinished := self._unfinished) is not None:
             if (end := unfinished.add(line)) is None:
                 return
             self._unfinished, position, is_first = None, end, False
-            yield unfinished.where, unfinished.value
+            yield unfinished.chunk
         elif self._place is _Place.OUTSIDE_ARRAY and line.startswith(_EVENT_PREFIX):
             position = len(_EVENT_PREFIX)
         while found := _NOT_SPACE.search(line, position):
@@ -104,16 +129,16 @@ class JsonInput:
                 raise _not_json(line_where, "Expecting ',' or ']'", f"column {start + 1}")
             if self._place is not _Place.OUTSIDE_ARRAY:
                 self._place = _Place.AFTER_ITEM
-            where = line_where if is_first else f"{line_where}, column {start + 1}"
+            chunk = Chunk([], self._line_name, self._number, 0 if is_first else start + 1)
             try:
-                value, position = _decode(line, start, where)
+                position = self._decoder.add(line, start, chunk)
             except json.JSONDecodeError as error:
                 if error.pos < len(line):
                     raise _not_json(line_where, error.msg, f"column {error.pos + 1}") from error
-                self._unfinished = _Unfinished(where, self._number, line[start:])
+                self._unfinished = _Unfinished(chunk, self._decoder, line[start:])
                 return
             is_first = False
-            yield where, value
+            yield chunk
 
     def finish(self) -> None:
         """Check that the input may end here."""
@@ -127,10 +152,10 @@ class JsonInput:
 class _Unfinished:
     """A value that goes on after its first line. Counting brackets finds its end."""
 
-    def __init__(self, where: str, first_number: int, beginning: str) -> None:
-        self.where = where
-        self.value: object = None
-        self._first_number = first_number
+    def __init__(self, chunk: Chunk, decoder: _Decoder, beginning: str) -> None:
+        self.chunk = chunk
+        self.where = chunk.where()
+        self._decoder = decoder
         self._text = StringIO()
         self._text.write(beginning)
         self._line_count = 1
@@ -138,7 +163,7 @@ class _Unfinished:
         self._find_end(beginning)
 
     def add(self, line: str) -> int | None:
-        """Add a line. If the value ends on it, set `value` and return the position after it."""
+        """Add a line. If the value ends on it, put it in `chunk` and return the next position."""
         end = self._find_end(line)
         self._text.write(f"\n{line[:end]}")
         self._line_count += 1
@@ -154,13 +179,13 @@ class _Unfinished:
         return end
 
     def parse(self) -> None:
-        """Set `value` if the text is complete. Raises UserError if more lines cannot make it so."""
+        """Put a complete value in `chunk`. Raises UserError if more lines cannot complete it."""
         text = self._text.getvalue()
         try:
-            self.value, _ = _decode(text, 0, self.where)
+            self._decoder.add(text, 0, self.chunk)
         except json.JSONDecodeError as error:
             if error.pos < len(text):
-                place = f"line {self._first_number + error.lineno - 1}, column {error.colno}"
+                place = f"line {self.chunk.first_number + error.lineno - 1}, column {error.colno}"
                 raise _not_json(f"{self.where} begins a value that", error.msg, place) from error
 
     def _find_end(self, line: str) -> int | None:
@@ -171,28 +196,65 @@ class _Unfinished:
         return None
 
 
-def _decode(text: str, start: int, where: str) -> tuple[object, int]:
-    """Return the value at `start`, and its end. Numbers in a key or value keep all their digits.
+class _Decoder:
+    """Parses values. Numbers in a key or value keep all their digits, and others are floats."""
 
-    Raises JSONDecodeError, or UserError if the JSON is valid but beyond Python's limits.
-    """
-    try:
-        value, end = _DECODER.raw_decode(text, start)
-        if isinstance(value, dict) and (
-            "records" in value
-            or "batch" in value
-            or any(is_json(value.get(each)) for each in _CONTENT_FIELDS)
-        ):
-            value = json.loads(text[start:end], parse_float=Decimal)
-    except json.JSONDecodeError:
-        raise
-    except ValueError as error:
-        raise UserError(f"{where} has a number with too many digits.") from error
-    except ArithmeticError as error:
-        raise UserError(f"{where} has a number with too large an exponent.") from error
-    except RecursionError as error:
-        raise UserError(f"{where} is nested too deeply.") from error
-    return value, end
+    def __init__(self) -> None:
+        self._exact = json.JSONDecoder(parse_float=self._decimal)
+        self._has_decimals = False
+
+    def whole_lines(self, lines: Sequence[str], start: int) -> list[object]:
+        """Return the objects of the lines from `start` on, while each line is exactly one."""
+        found: list[object] = []
+        with suppress(ValueError, ArithmeticError, RecursionError):  # `add` reports these
+            for index in range(start, len(lines)):
+                line = lines[index]
+                if line[-1:] != "}" or (not line.isascii() and NOT_UTF_8.search(line)):
+                    break
+                value, end = self._decode(line, 0)
+                if end < len(line) or ("type" in value and is_progress(value)):
+                    break
+                found.append(value)
+        return found
+
+    def add(self, text: str, start: int, chunk: Chunk) -> int:
+        """Make the value at `start` that of `chunk`, and return its end.
+
+        Raises JSONDecodeError, or UserError if the JSON is valid but beyond Python's limits.
+        """
+        try:
+            value, end = self._decode(text, start)
+        except json.JSONDecodeError:
+            raise
+        except ValueError as error:
+            raise UserError(f"{chunk.where()} has a number with too many digits.") from error
+        except ArithmeticError as error:
+            raise UserError(f"{chunk.where()} has a number with too large an exponent.") from error
+        except RecursionError as error:
+            raise UserError(f"{chunk.where()} is nested too deeply.") from error
+        chunk.values[:] = [value]
+        return end
+
+    def _decode(self, text: str, start: int) -> tuple[Any, int]:
+        self._has_decimals = False
+        try:
+            found = self._exact.raw_decode(text, start)
+            if not self._has_decimals or _has_json_content(found[0]):
+                return found
+        except ArithmeticError:
+            if _has_json_content(_DECODER.raw_decode(text, start)[0]):
+                raise
+        return _DECODER.raw_decode(text, start)
+
+    def _decimal(self, text: str) -> Decimal:
+        self._has_decimals = True
+        return Decimal(text)
+
+
+def _has_json_content(value: object) -> bool:
+    return isinstance(value, dict) and (
+        "records" in value or "batch" in value or any(map(is_json, map(value.get, _CONTENT_FIELDS)))
+    )
 
 
 def _not_json(subject: str, problem: str, place: str) -> UserError:

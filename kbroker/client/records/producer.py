@@ -5,11 +5,13 @@ Its records are new, or whole batches of another log that are written as they ar
 
 from __future__ import annotations
 
+import sys
 from collections import deque
 from typing import TYPE_CHECKING
 
 from kbroker.client.errors import BrokerError, ClientError, check, error_code, is_retriable
 from kbroker.storage.record.batch import (
+    HEADER,
     NO_LEADER_EPOCH,
     BatchHeader,
     set_base_offset,
@@ -18,6 +20,7 @@ from kbroker.storage.record.batch import (
 )
 from kbroker.storage.record.builder import BatchBuilder
 from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.scanning import scanner
 from kbroker.storage.record.varint import VARINT_BYTES_MAX, VARLONG_BYTES_MAX
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
@@ -28,13 +31,12 @@ from kbroker.wire.messages.produce import (
     TopicProduceData,
 )
 
-from .partitioner import partition_for_key
-
 if TYPE_CHECKING:
     import random
     from collections.abc import Sequence
 
     from kbroker.client.cluster import Cluster, Topic
+    from kbroker.storage.record.scanner import New, OpenBatch
 
 BATCH_BYTES = 64 * 1024
 REQUEST_BYTES_MAX = 512 * 1024
@@ -82,7 +84,7 @@ class Producer:
     """A producer for one topic.
 
     Call `start` first. `send` buffers a record, and `flush` writes the buffer and waits for the
-    acknowledgements.
+    acknowledgements. `write` does both for a chunk of records.
     """
 
     def __init__(
@@ -143,6 +145,30 @@ class Producer:
         assert self._topic is not None, "started"
         return len(self._topic.partitions)
 
+    async def write(
+        self, records: Sequence[New], now_ms: int, buffered_bytes_max: int = sys.maxsize
+    ) -> None:
+        """Buffer records like `send`, and flush them, early if about `buffered_bytes_max` wait.
+
+        Records without a timestamp get `now_ms`. Raises ClientError like `flush`.
+        """
+        batches: dict[int, OpenBatch] = {}
+        limit, count, index = self._batch_bytes - HEADER, self.partition_count, 0
+        while True:
+            keyless = self._keyless_partition
+            index, size = scanner.fill(records, index, batches, limit, now_ms, keyless, count)
+            self.buffered_bytes += size
+            if index == len(records):
+                break
+            key, value, headers, given_ms, partition, _ = records[index]
+            timestamp_ms = now_ms if given_ms is None else given_ms
+            partition, batches[partition] = self.send(timestamp_ms, key, value, headers, partition)
+            index += 1
+            if self.buffered_bytes >= buffered_bytes_max:
+                batches.clear()
+                await self.flush()
+        await self.flush()
+
     def send(
         self,
         timestamp_ms: int,
@@ -150,8 +176,8 @@ class Producer:
         value: bytes | None,
         headers: Sequence[tuple[str, bytes | None]] = (),
         partition: int | None = None,
-    ) -> None:
-        """Buffer a record.
+    ) -> tuple[int, OpenBatch]:
+        """Buffer a record, and return its partition and its batch.
 
         By default its key selects the partition. Keyless records stick to one random partition per
         batch.
@@ -160,20 +186,17 @@ class Producer:
             partition = (
                 self._keyless_partition
                 if key is None
-                else partition_for_key(key, self.partition_count)
+                else scanner.partition_for_key(key, self.partition_count)
             )
         batches = self._batches.setdefault(partition, deque())
-        last = batches[-1] if batches else None
-        if not isinstance(last, _NewBatch):
-            last = _NewBatch(self.codec)
-            batches.append(last)
-        elif last.size_with(timestamp_ms, key, value, headers) > self._batch_bytes:
-            last = _NewBatch(self.codec)
-            batches.append(last)
+        if not batches or not isinstance(last := batches[-1], _NewBatch):
+            batches.append(last := _NewBatch(self.codec))
+        limit = self._batch_bytes - HEADER
+        while not (size := scanner.append(last, limit, timestamp_ms, key, value, headers)):
+            batches.append(last := _NewBatch(self.codec))
             self._keyless_partition = self._any_partition()
-        before = last.size_bytes
-        last.append(timestamp_ms, key, value, headers)
-        self.buffered_bytes += last.size_bytes - before
+        self.buffered_bytes += size
+        return partition, last
 
     def send_copied(self, timestamp_ms: int, content: bytes, partition: int) -> None:
         """Buffer a record copied from another batch. See `BatchBuilder.append_copied`."""

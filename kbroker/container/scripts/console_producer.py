@@ -154,10 +154,7 @@ class _Sender:
             return
         try:
             producer = self._producer or await self._start()
-            now = now_ms()
-            for record in records:
-                producer.send(now, *record)
-            await producer.flush()
+            await producer.write([(*each, None, None, ()) for each in records], now_ms())
         except ClientError as error:
             if self._is_sync:
                 raise

@@ -24,9 +24,10 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import re
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from itertools import groupby
+from operator import itemgetter
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeGuard
 
 from kbroker.client.record_json.exports import FORM_FIELDS, named_form, tool_of
@@ -39,6 +40,7 @@ from kbroker.client.record_json.forms import (
     own_fields,
     parse_record,
     parse_timestamp,
+    plain_runs,
 )
 from kbroker.client.record_json.input import JsonInput
 from kbroker.client.record_json.notes import Notes
@@ -59,6 +61,7 @@ if TYPE_CHECKING:
     from .messages import Fields
     from .seed_registrations import SchemaLine
 
+    _Line: TypeAlias = tuple[int, str, str, Fields]  # its position, location, topic and fields
     # It gets a client, `Hub.spread_metadata`, and the topics whose records are to be written.
     PlantSchemas: TypeAlias = Callable[
         [Cluster, Callable[[], Awaitable[None]], list[str]],
@@ -144,7 +147,7 @@ def read_seed(
     topics: dict[str, TopicArgument] = {}
     defaults: dict[str, Fields] = {}
     schemas: list[SchemaLine] = []
-    entry_lines: list[tuple[int, str, str, Fields]] = []
+    entry_lines: list[_Line] = []
     notes = seed_notes()
     may_be_expired: set[str] = set()
     for position, (where, fields) in enumerate(_objects(path, fill)):
@@ -169,29 +172,12 @@ def read_seed(
                 may_be_expired.add(name)
     records: dict[str, list[Entry]] = {}
     digests = _digests(entry_lines, defaults)
-    for position, where, name, fields in entry_lines:
+    for name, lines in groupby(entry_lines, itemgetter(2)):
         own = defaults.get(name, {})
         keeps_ids = own.get("keep_schema_ids", False)
-        context = SchemaContext(
-            name, bool(schemas), own, position=position, keeps_ids=keeps_ids, is_file=True
-        )
-        entry = parse_entry(fields, where, None, context, notes)
-        if isinstance(entry, Transaction) and entry.name:
-            raise UserError(f"{where}: a transaction in a seed must be whole, and have no id.")
-        if not schemas and (parts := [p for r in records_of([entry]) for p in r.unencoded]):
-            subject = parts[0].schema.subject or parts[0].subjects[0]
-            raise UserError(
-                f"{where} names a schema, but no line of the seed registers one. Add a line such "
-                f'as {{"subject": "{subject}", "file": "schema.avsc"}}.'
-            )
-        is_unchecked = encode and not schemas and not keeps_ids and _is_export(fields)
-        if is_unchecked and isinstance(entry, GivenRecord) and (found := likely_schema_id(entry)):
-            notes.add(
-                "schema id",
-                f"{where} keeps the schema id {found}, which may get another schema here. To "
-                "have it renumbered, register its schema in the seed.",
-            )
-        records.setdefault(name, []).append(entry)
+        context = SchemaContext(name, bool(schemas), own, keeps_ids=keeps_ids, is_file=True)
+        entries = _entries(list(lines), context, notes, is_served=encode is not None)
+        records.setdefault(name, []).extend(entries)
     extents = {name: _extent(listed) for name, listed in records.items()}
     for name in sorted(may_be_expired & extents.keys()):
         extents[name] = extents[name]._replace(oldest_ms=None)
@@ -240,7 +226,7 @@ def parse_entry(
     """
     kinds = [each for each in _FIELDS_OF_KINDS if isinstance(entry, dict) and each in entry]
     if not (isinstance(entry, dict) and kinds):
-        return _placed(parse_given(entry, where, context, notes), partition)
+        return placed(parse_given(entry, where, context, notes), partition)
     _check_names(entry, _FIELDS_OF_KINDS[kinds[0]], where)
     if (own := entry.get("partition")) is not None:
         partition = _whole_number(own, f"{where}: partition", 0, PARTITION_COUNT_MAX)
@@ -250,25 +236,31 @@ def parse_entry(
     if not isinstance(listed := entry.get(field_name, []), list):
         raise InvalidArgument(f"{where}: {field_name} must be a list.")
     records = [
-        _placed(parse_given(each, f"{where}: record {number}", context, notes), partition)
+        placed(parse_given(each, f"{where}: record {number}", context, notes), partition)
         for number, each in enumerate(listed, 1)
     ]
     return (_batch if "batch" in entry else _transaction)(entry, where, records, partition or 0)
 
 
 def named_partitions(entries: Iterable[Entry]) -> list[int | None]:
-    """Return the partition of each record, or of an entry without records. None means not set."""
-    found: list[int | None] = []
+    """Return the partitions of records, and of entries without any, once. None means not set."""
+    return list({each.partition: None for each in _flattened(entries)})
+
+
+def records_of(entries: Iterable[Entry]) -> list[GivenRecord]:
+    """Return the records among entries and in their batches and transactions, even aborted ones."""
+    return [each for each in _flattened(entries) if isinstance(each, GivenRecord)]
+
+
+def _flattened(entries: Iterable[Entry]) -> list[Entry]:
+    """Replace each entry that has records with them."""
+    found: list[Entry] = []
     for entry in entries:
-        found += [each.partition for each in records_of([entry])] or [entry.partition]
+        if isinstance(entry, (GivenRecord, Gap)) or not entry.records:
+            found.append(entry)
+        else:
+            found += entry.records
     return found
-
-
-def records_of(entries: Iterable[Entry]) -> Iterator[GivenRecord]:
-    """Yield the records among entries and in their batches and transactions, even aborted ones."""
-    for entry in entries:
-        if not isinstance(entry, Gap):
-            yield from [entry] if isinstance(entry, GivenRecord) else entry.records
 
 
 def with_records(entries: Iterable[Entry], records: Iterable[GivenRecord]) -> list[Entry]:
@@ -374,13 +366,43 @@ def _check_old_format(batch: Batch, where: str) -> None:
 def _objects(path: str, fill: Callable[[str], str] = str) -> Iterator[tuple[str, object]]:
     """Yield (location, JSON object) for each object in a `--seed` file. Raises UserError."""
     # Not splitlines, which also splits at characters that a JSON string may contain.
-    lines = re.split(r"\r\n?|\n", fill(read_text(path, "The seed", "surrogateescape")))
+    text = fill(read_text(path, "The seed", "surrogateescape"))
+    lines = text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
     return JsonInput(f"The seed {path}, line").read_all(lines)
 
 
-def _digests(
-    entry_lines: Iterable[tuple[int, str, str, Fields]], defaults: dict[str, Fields]
-) -> dict[str, str]:
+def _entries(
+    lines: list[_Line], context: SchemaContext, notes: Notes, *, is_served: bool
+) -> Iterator[Entry]:
+    """Parse a topic's lines. `is_served` says that a registry runs. Raises UserError."""
+    for run in plain_runs([each[3] for each in lines], context):
+        if isinstance(run, list):
+            yield from run
+            continue
+        position, where, _, fields = lines[run]
+        entry = parse_entry(fields, where, None, context._replace(position=position), notes)
+        if isinstance(entry, Transaction) and entry.name:
+            raise UserError(f"{where}: a transaction in a seed must be whole, and have no id.")
+        parts = [part for each in records_of([entry]) for part in each.unencoded]
+        if parts and not context.has_registry:
+            subject = parts[0].schema.subject or parts[0].subjects[0]
+            raise UserError(
+                f"{where} names a schema, but no line of the seed registers one. Add a line such "
+                f'as {{"subject": "{subject}", "file": "schema.avsc"}}.'
+            )
+        is_unchecked = (
+            is_served and not (context.has_registry or context.keeps_ids) and _is_export(fields)
+        )
+        if is_unchecked and isinstance(entry, GivenRecord) and (found := likely_schema_id(entry)):
+            notes.add(
+                "schema id",
+                f"{where} keeps the schema id {found}, which may get another schema here. To "
+                "have it renumbered, register its schema in the seed.",
+            )
+        yield entry
+
+
+def _digests(entry_lines: Iterable[_Line], defaults: dict[str, Fields]) -> dict[str, str]:
     hashes = {}
     for _, _, name, fields in entry_lines:
         if name not in hashes:
@@ -424,7 +446,7 @@ def _is_schema_line(fields: object) -> TypeGuard[Fields]:
     return isinstance(fields, dict) and "subject" in fields and "topic" not in fields
 
 
-def _placed(record: GivenRecord, partition: int | None) -> GivenRecord:
+def placed(record: GivenRecord, partition: int | None) -> GivenRecord:
     return record if record.partition is not None else record._replace(partition=partition)
 
 

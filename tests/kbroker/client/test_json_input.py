@@ -44,7 +44,7 @@ def test_an_object_is_named_by_where_it_begins():
 def test_an_object_is_returned_with_its_last_line():
     reader = JsonInput("Line")
     lines = ["[", "{", '"a": {', '"b": "}"', "}", "}", ",{", "}", "]"]
-    assert [len(list(reader.read(each))) for each in lines] == [0, 0, 0, 0, 0, 1, 0, 1, 0]
+    assert [len(list(reader.read([each]))) for each in lines] == [0, 0, 0, 0, 0, 1, 0, 1, 0]
 
 
 @pytest.mark.parametrize("name", ["key", "value", "records"])
@@ -84,9 +84,9 @@ def test_an_error_names_the_line(text, sentence):
 
 def test_a_truncated_line_in_a_stream_is_reported_with_the_next_line():
     reader = JsonInput("Line")
-    assert list(reader.read('{"value": "v"')) == []
+    assert list(reader.read(['{"value": "v"'])) == []
     with pytest.raises(UserError, match=r"Line 1 begins a value .* at line 2, column 1"):
-        list(reader.read('{"value": "v"}'))
+        list(reader.read(['{"value": "v"}']))
 
 
 def test_the_limit_applies_to_each_object_and_not_to_the_array(monkeypatch):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.client.records.partitioner import murmur2, partition_for_key
+from kbroker.storage.record import scanner as uncompiled
 
 
 @pytest.mark.parametrize(
@@ -25,7 +26,7 @@ from kbroker.client.records.partitioner import murmur2, partition_for_key
     ],
 )
 def test_murmur2_matches_the_java_client(key: str, expected: int) -> None:
-    assert murmur2(key.encode()) == expected
+    assert murmur2(key.encode()) == uncompiled.murmur2(key.encode()) == expected
 
 
 def test_the_partition_is_the_positive_hash_modulo_the_count() -> None:

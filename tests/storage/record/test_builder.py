@@ -27,7 +27,8 @@ from kbroker.storage.record.builder import (
     encode_batch,
 )
 from kbroker.storage.record.compression import Codec
-from kbroker.storage.record.varint import append_varint, read_varint, varint_size
+from kbroker.storage.record.scanning import scanner
+from kbroker.storage.record.varint import append_varint, read_varint
 from tests.storage.golden import BASE_OFFSET, BATCHES, RECORDS
 from tests.storage.logs import NOW_MS, as_read
 
@@ -79,14 +80,15 @@ def test_built_records_are_read_back_unchanged(
 
 @pytest.mark.slow
 @given(news=st.lists(new_records, min_size=1, max_size=20))
-def test_the_builder_predicts_the_batch_size_before_a_record_is_added(
-    news: list[NewRecord],
-) -> None:
-    builder = BatchBuilder()
+def test_a_record_is_added_only_if_it_fits_or_is_the_first(news: list[NewRecord]) -> None:
+    builder, unlimited = BatchBuilder(), BatchBuilder()
     for index, new in enumerate(news):
-        expected = builder.size_with(new.timestamp, new.key, new.value, new.headers)
-        assert builder.append(new.timestamp, new.key, new.value, new.headers) == index
-        assert builder.size_bytes == expected
+        fields = (new.timestamp, new.key, new.value, new.headers)
+        assert unlimited.append(*fields) == index
+        needed = len(unlimited.payload)
+        assert bool(scanner.append(builder, needed - 1, *fields)) == (index == 0)
+        assert index == 0 or scanner.append(builder, needed, *fields)
+        assert builder.build() == unlimited.build()
     assert len(builder.build()) == builder.size_bytes
 
 
@@ -124,10 +126,9 @@ def test_a_transaction_marker_is_a_control_batch() -> None:
 
 
 @given(st.integers(-(2**63), 2**63 - 1))
-def test_varints_are_read_back_and_their_size_is_known(value: int) -> None:
+def test_varints_are_read_back(value: int) -> None:
     out = bytearray()
     append_varint(out, value)
-    assert len(out) == varint_size(value)
     assert read_varint(bytes(out), 0, 10) == (value, len(out))
     if -(2**31) <= value < 2**31:
         assert read_varint(bytes(out), 0) == (value, len(out))

@@ -15,6 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kbroker.storage.record import fallback_check, scanning
+from kbroker.storage.record import scanner as uncompiled
 from kbroker.storage.record.builder import append_record
 from kbroker.storage.record.fallback_check import timestamp_delta_range
 from kbroker.storage.record.scanning import MALFORMED, WHY_NOT_COMPILED, check, scanner
@@ -60,6 +61,12 @@ def test_random_records_with_or_without_damage_are_read_like_the_plain_decoder(
     data = payload_of(records)
     assert timestamp_delta_range(data, len(records), False), "the fallback must not give up"
     compare(scanner, edited(data, edits), max(len(records) + extra, 1), limit, base)
+
+
+@given(RECORDS)
+def test_random_records_are_written_alike_with_and_without_the_compiler(records):
+    written = (uncompiled.encode_record(index, *each) for index, each in enumerate(records))
+    assert b"".join(written) == payload_of(records)
 
 
 def test_any_change_of_one_byte_is_read_like_the_plain_decoder():

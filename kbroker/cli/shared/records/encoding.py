@@ -22,6 +22,7 @@ from kbroker.client.record_json.forms import (
     Form,
     GivenRecord,
     SchemaContext,
+    given_record,
     is_exported,
     is_json,
     json_parts,
@@ -124,6 +125,11 @@ class Encoder:
         self._has_failed = False
         self._subjects: set[str] | None = None
 
+    @property
+    def has_no_subjects(self) -> bool:
+        """Whether `check_plain` has found that it has nothing to refuse."""
+        return self._subjects == set()
+
     def choose(self, record: GivenRecord) -> GivenRecord:
         """Settle which parts have which schema. Blocks. Raises UserError, which names the line."""
         parts = record.unencoded
@@ -162,8 +168,9 @@ class Encoder:
 
         This is for an input that is given no registry. Blocks, and must run in a Trio thread.
         """
-        may_be_json = is_exported(fields) or any(is_json(fields.get(each)) for each in PARTS)
-        if not may_be_json or self._subjects == set():
+        if self.has_no_subjects or not (
+            is_exported(fields) or any(map(is_json, map(fields.get, PARTS)))
+        ):
             return
         context = SchemaContext(self._arguments.topic, has_registry=True)
         for part in json_parts(fields, record.headers, where, context):
@@ -251,7 +258,7 @@ class Held:
         try:
             self._file.seek(0)
             for size in self._sizes:
-                yield list(map(GivenRecord._make, marshal.loads(self._file.read(size))))
+                yield list(map(given_record, marshal.loads(self._file.read(size))))
         except OSError as error:
             raise _failure(error) from error
 

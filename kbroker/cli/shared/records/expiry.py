@@ -7,6 +7,7 @@ a record that is past the retention is refused, and one that is close to it caus
 from __future__ import annotations
 
 import sys
+from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -45,7 +46,7 @@ class Expiry:
         if self._is_done:
             return
         now = now_ms()
-        times = (each.timestamp_ms for each in records if each.timestamp_ms is not None)
+        times = set(map(attrgetter("timestamp_ms"), records)) - {None}
         if (age_ms := now - min(times, default=now)) <= 0:
             return
         from kbroker.client.admin.retention import expires_soon  # most inputs have no timestamps

@@ -14,7 +14,6 @@ from .text_input import Transcoder
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Iterator
 
 READ_BYTES = 256 * 1024
 LINE_BYTES_MAX = 64 * 1024 * 1024
@@ -72,34 +71,30 @@ class LineSplitter:
 
     def __init__(self, arguments: argparse.Namespace) -> None:
         self._transcoder = None if arguments.binary else Transcoder(arguments.encoding)
-        self._line_end = b"" if arguments.binary else b"\r"
+        self._is_binary: bool = arguments.binary
         self._expects_text = arguments.file is not None and not (arguments.binary or arguments.json)
         self._pending = bytearray()
         self._count = 0
 
-    def lines(self, data: bytes) -> Iterator[bytes]:
-        """Yield the lines that `data` completes. Raises UserError if a line is too long.
+    def lines(self, data: bytes) -> list[bytes]:
+        """Return the lines that `data` completes. Raises UserError if a line is too long.
 
         Empty `data` marks the end of the input, where the last line needs no newline.
         """
-        if self._transcoder is None:
-            yield from self._split(data)
-            return
-        if converted := self._transcoder.convert(data):
-            yield from self._split(converted)
-        if not data:
-            yield from self._split(b"")
+        converted = data if self._transcoder is None else self._transcoder.convert(data)
+        lines = self._split(converted) if converted else []
+        return lines if data else lines + self._split(b"")
 
-    def _split(self, data: bytes) -> Iterator[bytes]:
+    def _split(self, data: bytes) -> list[bytes]:
         whole, newline, rest = data.rpartition(b"\n")
         if not newline:
             self._pending += rest
             if len(self._pending) > LINE_BYTES_MAX:
                 raise UserError(f"Line {self._count + 1} is longer than {LINE_BYTES_MAX} bytes.")
             if data or not self._pending:
-                return
+                return []
             whole, rest = b"", b""
-        first = bytes(self._pending + whole)
+        first = bytes(self._pending) + whole
         self._pending = bytearray(rest)
         if self._expects_text and not _is_text(first):
             self._expects_text = False
@@ -108,9 +103,11 @@ class LineSplitter:
                 "they are. --encoding cp1252 converts Windows text; --binary omits this warning.",
                 file=sys.stderr,
             )
-        for line in first.split(b"\n"):
-            self._count += 1
-            yield line.removesuffix(self._line_end)
+        lines = first.split(b"\n")
+        self._count += len(lines)
+        if self._is_binary or b"\r" not in first:
+            return lines
+        return [line.removesuffix(b"\r") for line in lines]
 
 
 def _is_text(lines: bytes) -> bool:
@@ -118,4 +115,5 @@ def _is_text(lines: bytes) -> bool:
         lines.decode()
     except UnicodeDecodeError:
         return False
-    return b"\0" not in lines and lines.count(b"\r", 0, -1) == lines.count(b"\r\n")
+    has_lone_return = b"\r" in lines and lines.count(b"\r", 0, -1) != lines.count(b"\r\n")
+    return not has_lone_return and b"\0" not in lines

@@ -42,14 +42,14 @@ _QUOTED_NUMBER: Final = re.compile(r'"(-?[0-9]{16,})"(?!:)')
 
 def is_from_redpanda_console(fields: Fields) -> bool:
     value = fields.get("value")
-    return _is_wrapper(value) and ("partitionID" in fields or "isPayloadNull" in value)
+    return is_wrapper(value) and ("partitionID" in fields or "isPayloadNull" in value)
 
 
 def note_wrapper(fields: Fields, source: Source) -> None:
     """Warn of a key or value that has only fields which both the console and other JSON have."""
     for part in PARTS:
         content = fields.get(part)
-        if _is_wrapper(content) and {"payload", "encoding"} <= content.keys() <= _WRAPPER_FIELDS:
+        if is_wrapper(content) and {"payload", "encoding"} <= content.keys() <= _WRAPPER_FIELDS:
             source.note(
                 "wrapper",
                 f'the {part} is stored with its fields "payload" and "encoding". If Redpanda '
@@ -60,7 +60,7 @@ def note_wrapper(fields: Fields, source: Source) -> None:
 
 def from_redpanda_console(fields: Fields, source: Source) -> Fields:
     record = renamed(fields, {"partitionID": "partition"}, _UNUSED_FIELDS)
-    wrappers = {part: each for part in PARTS if _is_wrapper(each := record.get(part))}
+    wrappers = {part: each for part in PARTS if is_wrapper(each := record.get(part))}
     has_raw_data = any(each.get("rawPayload") for each in wrappers.values())
     for part, wrapper in wrappers.items():
         if wrapper.get("payload") == "" and not wrapper.get("rawPayload") and not has_raw_data:
@@ -78,7 +78,7 @@ def from_redpanda_console(fields: Fields, source: Source) -> Fields:
     return source.with_intact_bytes(record, _CONSOLE)
 
 
-def _is_wrapper(content: object) -> TypeGuard[Fields]:
+def is_wrapper(content: object) -> TypeGuard[Fields]:
     if not isinstance(content, dict):
         return False
     if content.keys() <= _WRAPPER_FIELDS:  # an encoding that the console cannot name is left out
@@ -91,7 +91,7 @@ def _headers(headers: list[object], source: Source) -> list[object]:
     wrapped = {
         index: each
         for index, each in enumerate(headers)
-        if isinstance(each, dict) and _is_wrapper(each.get("value"))
+        if isinstance(each, dict) and is_wrapper(each.get("value"))
     }
     texts = {index: _unquoted(each["value"].get("payload")) for index, each in wrapped.items()}
     are_quoted, unwrapped = None not in texts.values(), list(headers)

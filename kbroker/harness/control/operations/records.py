@@ -12,7 +12,7 @@ from kbroker.client.admin.topics import create_topic
 from kbroker.client.admin.transactions import list_transactions
 from kbroker.client.cluster import Cluster, TopicPartition
 from kbroker.client.errors import BrokerError
-from kbroker.client.record_json.forms import PARTS, SchemaContext, record_fields
+from kbroker.client.record_json.forms import PARTS, SchemaContext, plain_runs, record_fields
 from kbroker.client.record_json.notes import Notes
 from kbroker.client.records.reading import (
     BEGINNING,
@@ -33,6 +33,7 @@ from kbroker.harness.control.seed import (
     NEEDS_REGISTRY,
     named_partitions,
     parse_entry,
+    placed,
     records_of,
     with_records,
 )
@@ -76,13 +77,16 @@ async def produce(
     defaults = {name: each for name, each in subjects.items() if each is not None}
     context = SchemaContext(topic, hub.registry is not None, defaults)
     notes = Notes()
-    given = [
-        parse_entry(each, f"Record {number}", partition, context, notes)
-        for number, each in enumerate(records, 1)
-    ]
+    given: list[Entry] = []
+    objects = [{"value": each} if isinstance(each, (str, bytes)) else each for each in records]
+    for run in plain_runs(objects, context):
+        if isinstance(run, int):
+            given.append(parse_entry(records[run], f"Record {run + 1}", partition, context, notes))
+        else:
+            given += run if partition is None else (placed(each, partition) for each in run)
     if part := next((part for each in records_of(given) for part in each.unencoded), None):
         registry = _registry(hub, f"{part.where} names a schema.")
-        given = with_records(given, await registry.encode(list(records_of(given))))
+        given = with_records(given, await registry.encode(records_of(given)))
     async with hub.client() as cluster:
         await _check_served(hub, cluster, topic, {*named_partitions(given)}, is_write=True)
         similar = None

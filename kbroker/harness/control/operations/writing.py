@@ -151,10 +151,7 @@ async def _write_transaction(
 
 
 async def _send(producer: Producer, topic: str, records: Sequence[GivenRecord]) -> None:
-    now_ms = SystemClock().wall_ms()
-    for each in records:
-        assert not each.unencoded
-        check_partition(topic, each.partition, producer.partition_count)
-        timestamp_ms = now_ms if each.timestamp_ms is None else each.timestamp_ms
-        producer.send(timestamp_ms, each.key, each.value, each.headers, each.partition)
-    await producer.flush()
+    assert not any(each.unencoded for each in records)
+    for partition in dict.fromkeys(each.partition for each in records):
+        check_partition(topic, partition, producer.partition_count)
+    await producer.write(records, SystemClock().wall_ms())

@@ -1,0 +1,162 @@
+"""A chunk of records gives what its lines, objects and records give one by one."""
+
+from __future__ import annotations
+
+import json
+import random
+from decimal import Decimal
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from kbroker.client.record_json.forms import (
+    GivenRecord,
+    SchemaContext,
+    is_exported,
+    likely_schema_id,
+    own_fields,
+    parse_record,
+    plain_runs,
+)
+from kbroker.client.record_json.input import JsonInput
+from kbroker.client.record_json.notes import Notes
+from kbroker.client.record_json.text import json_bytes
+from kbroker.client.records.producer import Producer
+from kbroker.common.inputs import UserError
+from kbroker.config.parsers.topic_spec import TopicSpec
+
+from .simulated_cluster import cluster_of
+from .test_records import NOW_MS, read_all
+
+SCHEMA_ID = {"base64": "AAAAAAc="}
+USUAL = {"topic": "t", "partition": 2, "offset": 5, "timestamp": 7, "timestamp_type": "CreateTime"}
+USUAL |= {"key": "é", "value": "v", "headers": [["h", None]]}
+CONTENTS = [
+    *(None, "", "\ud800", "\0" * 8, "\0\0\0\0\1x", b"\xff", SCHEMA_ID, {"base64": "!"}, 1, True),
+    *({"a": Decimal("1.50")}, [], {"payload": "p", "encoding": "text"}, {"a": float("nan")}),
+]
+CHANGES = [
+    *((name, each) for name in ("key", "value") for each in CONTENTS),
+    *((name, each) for name in ("partition", "timestamp") for each in (None, -1, True, 2**63, "0")),
+    *(("headers", each) for each in (0, "h", {"h": "v"}, [["h"]], [["h", {"a": 1}]])),
+    ("headers", [["__value_schema_id", SCHEMA_ID]]),
+    *(("value_subject", "s"), ("value_encoding", "hex"), ("vaule", "v"), ("topic", 1)),
+]
+OBJECTS = st.builds(
+    lambda omitted, changes: {n: v for n, v in USUAL.items() if n not in omitted} | dict(changes),
+    st.sets(st.sampled_from(list(USUAL)), max_size=3),
+    st.lists(st.sampled_from(CHANGES), max_size=2),
+)
+CONTEXTS = st.builds(
+    SchemaContext,
+    topic=st.just("t"),
+    has_registry=st.booleans(),
+    defaults=st.sampled_from([{}, {}, {}, {"key_subject": "s"}, {"value_encoding": "hex"}]),
+    keeps_ids=st.booleans(),
+    stores_json=st.booleans(),
+)
+LINES = st.sampled_from(
+    [
+        *('{"value":"v"}', '{"value":{"a":1.50}}', '{"value":"v","a":1.50}', "{}", "{}{}", "", "3"),
+        *('{"type":"PHASE"}', '{"a":"\udcff"}', '{"value":[1e99999999999999999999]}', '{"a":{}'),
+        *("[", "]", ",", "{", "}", '{"a":}', "data:{}", '"a"}', "[]{}", '{"a":' * 100_000 + "}"),
+    ]
+)
+
+
+@pytest.mark.slow
+@settings(max_examples=300)
+@given(st.lists(OBJECTS, max_size=4), CONTEXTS)
+def test_a_plain_record_is_what_the_full_parser_accepts_without_a_warning(objects, context):
+    found = []
+    for run in plain_runs(objects, context):
+        found += run if isinstance(run, list) else [run]
+    for index, (given_fields, record) in enumerate(zip(objects, found, strict=True)):
+        if record != index:
+            warnings = []
+            fields = own_fields(given_fields, "", context, context.defaults, Notes(warnings.append))
+            assert (record, warnings) == (parse_record(fields, "", context), [])
+            assert context.keeps_ids or not (is_exported(fields) and likely_schema_id(record))
+
+
+def test_an_export_is_one_run_up_to_a_record_with_too_high_a_partition():
+    objects = [USUAL, USUAL | {"value": {"base64": "/w=="}}, USUAL | {"partition": 3}, USUAL]
+    record = GivenRecord("é".encode(), b"v", [("h", None)], 7, 2)
+    runs = list(plain_runs(objects, SchemaContext("t", has_registry=True), partition_max=2))
+    assert runs == [[record, record._replace(value=b"\xff")], 2, [record]]
+
+
+def values_of(lines):
+    found = []
+    try:
+        found.extend(JsonInput("Line").read_all(lines))
+    except UserError as error:
+        found.append(str(error))
+    return repr(found)  # which tells a float from a Decimal
+
+
+@given(st.lists(LINES, max_size=6))
+def test_lines_give_the_same_values_and_errors_if_a_space_follows_each(lines):
+    assert values_of(lines) == values_of([f"{each} " for each in lines])
+
+
+@given(
+    st.recursive(
+        st.none() | st.booleans() | st.integers() | st.text() | st.floats(-1e300, 1e300),
+        lambda each: st.lists(each) | st.dictionaries(st.text(), each),
+        max_leaves=8,
+    )
+)
+def test_content_is_printed_like_compact_json(content):
+    expected = json.dumps(content, ensure_ascii=False, separators=(",", ":"))
+    assert json_bytes(content, "") == expected.encode()
+
+
+def mixed_records(count):
+    rng = random.Random(1)
+    return [
+        GivenRecord(
+            rng.choice([None, None, b"%d" % number]),
+            rng.choice([None, b"v" * rng.randrange(300)]),
+            rng.choice([[], [("h", b"%d" % number)]]),
+            rng.choice([None, NOW_MS - rng.randrange(10_000)]),
+            rng.choice([None, None, None, 1]),
+        )
+        for number in range(count)
+    ]
+
+
+async def test_a_written_chunk_is_stored_like_its_records_sent_one_by_one():
+    records = mixed_records(200)
+    async with cluster_of(TopicSpec("a", 3), TopicSpec("b", 3)) as (cluster, _):
+        whole, single = (Producer(cluster, t, random.Random(1), batch_bytes=280) for t in "ab")
+        await whole.start()
+        await whole.write(records, NOW_MS)
+        await single.start()
+        for key, value, headers, timestamp_ms, partition, _ in records:
+            single.send(timestamp_ms or NOW_MS, key, value, headers, partition)
+        await single.flush()
+        stored = [
+            {(r.partition, r.offset): (r.timestamp_ms, r.key, r.value, r.headers) for r in found}
+            for found in [await read_all(cluster, topic, len(records)) for topic in "ab"]
+        ]
+    assert stored[0] == stored[1]
+    assert len(stored[0]) == len(records)
+
+
+async def test_a_chunk_that_is_larger_than_the_buffer_is_flushed_in_parts():
+    class Watched(Producer):
+        async def flush(self):
+            flushed.append(self.buffered_bytes)
+            await super().flush()
+
+    flushed = []
+    records = [GivenRecord(None, b"%03d" % each * 30, [], None, None) for each in range(100)]
+    async with cluster_of(TopicSpec("t", 1)) as (cluster, _):
+        producer = Watched(cluster, "t", random.Random(1), batch_bytes=500)
+        await producer.start()
+        await producer.write(records, NOW_MS, buffered_bytes_max=1000)
+        stored = await read_all(cluster, "t", len(records))
+    assert max(flushed) < 1500
+    assert [each.value for each in stored] == [each.value for each in records]
