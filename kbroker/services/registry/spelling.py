@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from functools import cache
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
 
 from .budget import within
@@ -14,11 +13,13 @@ from .formats import imports_of, parse
 from .schema import AVRO, PROTOBUF
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from .formats import Resolve
     from .formats.protobuf.schema import ProtobufSchema
     from .schema import Fields, Schema
 
-_Structure: TypeAlias = tuple[str, dict[str, str]]  # digests of the root and of each named type
+Structure: TypeAlias = tuple[str, dict[str, str]]  # digests of the root and of each named type
 
 _PRIMITIVES: Final = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
 _NAMED: Final = ("record", "error", "enum", "fixed")
@@ -53,25 +54,21 @@ def is_respelt(one: Schema, other: Schema, resolve: Resolve) -> bool:
         return cast("ProtobufSchema", first).is_respelling_of(cast("ProtobufSchema", second))
 
 
-class AvroStructures:
-    """Describes Avro schemas the same way whether their named types are inline or referenced.
+def avro_structure(schema: Schema, resolve: Resolve, read: Callable[[str], Structure]) -> Structure:
+    """Describe an Avro schema the same way whether its named types are inline or referenced.
 
-    It reads each text once, since all versions of a subject may refer to the same large one.
+    `read` does what `own_structure` does, and can keep the results.
     """
-
-    def __init__(self, resolve: Resolve) -> None:
-        self._resolve = resolve
-        self._read = cache(_avro_structure)
-
-    def of(self, schema: Schema) -> _Structure:
-        root, own = self._read(schema.text)
-        definitions: dict[str, str] = {}
-        for _, text in imports_of(schema, self._resolve):
-            definitions |= self._read(text)[1]
-        return root, definitions | own
+    root, own = read(schema.text)
+    if not schema.references:
+        return root, own
+    definitions: dict[str, str] = {}
+    for _, text in imports_of(schema, resolve):
+        definitions |= read(text)[1]
+    return root, definitions | own
 
 
-def _avro_structure(text: str) -> _Structure:
+def own_structure(text: str) -> Structure:
     def digest(node: object) -> str:
         return _digest(json.dumps(node, sort_keys=True))
 

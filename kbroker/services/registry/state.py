@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from .errors import Code, InvalidSchema, RegistryError, subject_not_found
 from .schema import LATEST, Fields, Reference, Schema, compact_json, schema_from
-from .spelling import outline
+from .spelling import Structure, outline, own_structure
 from .subjects import DEFAULT_CONTEXT, GLOBAL_CONTEXT, context_of, in_context, is_within
 
 Record: TypeAlias = tuple[Fields, Fields | None]  # a key, and a value or a tombstone
@@ -52,7 +52,7 @@ class Version(NamedTuple):
 
     def resolvable(self) -> Schema:
         """Return the schema with the full names of the subjects that it refers to."""
-        return self.schema.in_context(self.context)
+        return self.schema.in_context(self.context) if self.schema.references else self.schema
 
     def place(self) -> Fields:
         return {"subject": self.subject, "version": self.number}
@@ -130,6 +130,7 @@ class State:
         self.writer: str | None = None
         self.seeded: dict[str, Seeded] = {}  # by subject
         self._given: set[int | str] = set()  # the ids and GUIDs that were replayed
+        self._structures: dict[str, Structure] = {}  # by the text of a stored version
 
     def replay(self, key: object, value: Fields | None, timestamp_ms: int | None = None) -> None:
         """Apply a record. Raises one of REPLAY_ERRORS if it is not a registry's."""
@@ -239,6 +240,12 @@ class State:
             raise InvalidSchema(f"reference '{name}': '{subject}' has no version {number}.")
         return self.subjects[subject][number].resolvable()
 
+    def structure(self, text: str) -> Structure:
+        """Describe the text of a stored Avro schema. Each registration compares all versions."""
+        if (found := self._structures.get(text)) is None:
+            found = self._structures[text] = own_structure(text)
+        return found
+
     def referrers(self, targets: list[Version], *, deleted: bool = False) -> list[Version]:
         """List the other versions that refer to any of `targets`."""
         places = {(each.subject, each.number) for each in targets}
@@ -284,6 +291,7 @@ class State:
         version = self.subjects.get(subject, {}).pop(number, None)
         if version is None:
             return
+        self._structures.pop(version.schema.text, None)
         if not self.subjects[subject]:
             del self.subjects[subject]
         for index, key in self._indexes(version):

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.services.registry.contracts import VERSION_PROPERTY, property_of, with_version
 from kbroker.services.registry.schema import AVRO
-from kbroker.services.registry.spelling import AvroStructures, is_respelt, outline
+from kbroker.services.registry.spelling import avro_structure, is_respelt, outline, own_structure
 
 if TYPE_CHECKING:
     from kbroker.services.registry.schema import Schema
@@ -46,7 +46,7 @@ def find_version(call: Call, schema: Schema, versions: list[Version]) -> Version
     for shared in sharing_id(call, schema, context):
         if same := [each for each in versions if each.id == shared.id]:
             return same[-1]
-    structures, structure = AvroStructures(state.resolve), None
+    structure = None
     for each in reversed(versions):
         if each.schema.type != schema.type or not _has_same_contract(schema, each):
             continue
@@ -56,15 +56,17 @@ def find_version(call: Call, schema: Schema, versions: list[Version]) -> Version
         if schema.text == each.schema.text:
             return each
         if schema.type == AVRO:
-            structure = structure or structures.of(schema.in_context(context))
-            if structure == structures.of(each.resolvable()):
+            structure = structure or avro_structure(
+                schema.in_context(context), state.resolve, own_structure
+            )
+            if structure == avro_structure(each.resolvable(), state.resolve, state.structure):
                 return each
     return None
 
 
 def _has_same_contract(schema: Schema, version: Version) -> bool:
     given, stored = schema.metadata, version.schema.metadata
-    wanted, number = (property_of(each, VERSION_PROPERTY) for each in (given, stored))
+    wanted, number = property_of(given, VERSION_PROPERTY), property_of(stored, VERSION_PROPERTY)
     if (wanted is None) != (number is None) and wanted in (None, str(version.number)):
         given, stored = with_version(given, None), with_version(stored, None)
     return given == stored and schema.rule_set == version.schema.rule_set
