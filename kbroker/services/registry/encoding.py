@@ -15,6 +15,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Final, TypeAlias
 from uuid import UUID
 
+from kbroker.client.record_json.forms import GivenRecord
 from kbroker.client.records.schema_ids import schema_header_name
 from kbroker.common.text import suggestion
 from kbroker.harness.control.errors import InvalidArgument
@@ -30,7 +31,7 @@ from .schema import AVRO, JSON, LATEST, PROTOBUF, compact_json, load_exactly
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
-    from kbroker.client.record_json.forms import GivenRecord, JsonPart, SchemaName
+    from kbroker.client.record_json.forms import JsonPart, SchemaName
 
     from .formats import Source
     from .formats.misfit import Path
@@ -56,7 +57,7 @@ def encode_record(record: GivenRecord, find: Find) -> GivenRecord:
             record = framed(record, part.name, schema_id, payload)
         except (ValueError, RecursionError, RegistryError) as error:
             raise refusal(part, error) from error
-    return record._replace(unencoded=()) if record.unencoded else record
+    return record
 
 
 def _check_transforms(source: Source, part: JsonPart) -> None:
@@ -196,19 +197,24 @@ def _original(source: Source, part: JsonPart, payload: bytes) -> Payload:
 
 
 def framed(record: GivenRecord, name: str, schema_id: int | str, payload: Payload) -> GivenRecord:
-    """Put a payload into a record, with the id before it or in the header that the record has."""
+    """Put a payload into a record, with the id before it or in the header that the record has.
+
+    The result has no `unencoded` parts.
+    """
+    key, value, headers, timestamp_ms, partition, _ = record
     header = schema_header_name(name)
     if isinstance(schema_id, int):
         prefix = b"\0" + schema_id.to_bytes(4) + payload.indexes
     else:
         prefix = b"\1" + UUID(schema_id).bytes + payload.indexes
-    if any(each == header for each, _ in record.headers):
-        headers = [(each, prefix if each == header else old) for each, old in record.headers]
-        record, prefix = record._replace(headers=headers), b""
+    if headers and any(each == header for each, _ in headers):
+        headers = [(each, prefix if each == header else old) for each, old in headers]
+        prefix = b""
     elif isinstance(schema_id, str):
         raise ValueError(f"a GUID needs the header {header}")
     content = prefix + payload.content
-    return record._replace(key=content) if name == "key" else record._replace(value=content)
+    key, value = (content, value) if name == "key" else (key, content)
+    return GivenRecord(key, value, headers, timestamp_ms, partition)
 
 
 class _Copier:

@@ -65,11 +65,14 @@ class Subschema:
         self._accepted: dict[type, int] = {}  # the classes that need no check, and their steps
 
     def is_type(self, instance: object, name: str) -> bool:
-        if name not in _CLASSES:
+        if (classes := _CLASSES.get(name)) is None:
             raise UnknownType(name, instance, self.schema)
-        if type(instance) is Decimal and name == "integer":
-            return self._scope.draft > 4 and instance == instance.to_integral_value()
-        return type(instance) in _CLASSES[name]
+        if type(instance) in classes:
+            return True
+        may_be_whole = name == "integer" and self._scope.draft > 4
+        return (
+            may_be_whole and type(instance) is Decimal and instance == instance.to_integral_value()
+        )
 
     def descend(
         self, instance: object, schema: Any, path: str | int | None = None, schema_path: Any = None
@@ -90,8 +93,9 @@ class Subschema:
             if not schema:
                 yield ValidationError("", validator=None, instance=value, schema=schema)
             return
-        steps, length = 3 + _length(schema) // 8, _length(value)
-        for name, rule, rule_length, check in self._plans.get(type(value)) or self._plan(value):
+        plan = self._plans.get(type(value)) or self._plan(value)
+        steps, length = 3 + len(schema) // 8, _length(value)
+        for name, rule, rule_length, check in plan:
             steps += 1 + (rule_length + length) // 4
             if check is None:
                 continue
