@@ -382,15 +382,13 @@ async def test_leave_group_succeeds_although_the_following_rebalance_raises(
 async def test_a_resource_that_fails_halfway_through_describe_configs_returns_no_configs(
     clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    described: list[str] = []
-    describe = describe_topic
+    described: list[TopicConfig] = []
 
     def fail_once(config: TopicConfig, wanted: Container[str]) -> Iterator[DescribedConfig]:
-        for entry in describe(config, wanted):
-            described.append(entry.name)
-            if entry.name == "retention.ms" and described.count(entry.name) == 2:
-                raise Planted
-            yield entry
+        described.append(config)
+        yield from describe_topic(config, wanted)
+        if len(described) == 2:
+            raise Planted
 
     monkeypatch.setattr("kbroker.broker.handlers.describe_configs.describe_topic", fail_once)
     async with new_machine().broker(settings=SETTINGS) as client:

@@ -22,6 +22,7 @@ from kbroker.config.describe import (
     describe_stored_subscription,
     describe_topic,
 )
+from kbroker.config.topic import topic_keys
 from kbroker.controller.topic_names import invalid_topic_name
 from kbroker.wire.codes import ConfigSource, ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -40,6 +41,8 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.services import NodeContext, NodeServices
 
     Describe = Callable[[str, Container[str], NodeServices], Iterable[DescribedConfig]]
+    # A topic's entry depends only on the key and its own value, so a request's topics share them.
+    Shared = dict[tuple[str, str | None], DescribeConfigsResourceResult]
 
 NO_EFFECT = "kbroker knows this key, but the key has no effect."
 
@@ -48,15 +51,16 @@ async def handle(request: DescribeConfigsRequest, ctx: NodeContext) -> DescribeC
     has_groups = bool(ctx.services.config.release.keys("GROUP"))
     for resource in request.resources:
         kind = resource.resource_type
-        if kind not in _DESCRIBE or (kind == ResourceType.GROUP and not has_groups):
+        if kind not in _KINDS or (kind == ResourceType.GROUP and not has_groups):
             raise RequestError(
                 ErrorCode.INVALID_REQUEST,
                 f"Unexpected resource type {resource.resource_type} for resource "
                 f"{resource.resource_name}",
             )
     response = DescribeConfigsResponse()
+    shared: Shared = {}
     for resource in request.resources:
-        response.results.append(result := _describe(resource, request, ctx))
+        response.results.append(result := _describe(resource, request, ctx, shared))
         await ctx.turns.step(1 + len(result.configs))
     return response
 
@@ -78,7 +82,10 @@ def refuse(
 
 
 def _describe(
-    resource: DescribeConfigsResource, request: DescribeConfigsRequest, ctx: NodeContext
+    resource: DescribeConfigsResource,
+    request: DescribeConfigsRequest,
+    ctx: NodeContext,
+    shared: Shared,
 ) -> DescribeConfigsResult:
     result = DescribeConfigsResult(
         resource_type=resource.resource_type,
@@ -86,24 +93,37 @@ def _describe(
     )
     wanted: Container[str] = frozenset(resource.configuration_keys or ()) or ALL
     try:
-        describe = _DESCRIBE[resource.resource_type]
-        for entry in describe(resource.resource_name, wanted, ctx.services):
-            result.configs.append(_result(entry, request))
+        if resource.resource_type == ResourceType.TOPIC:
+            result.configs = _topic(resource.resource_name, wanted, request, ctx.services, shared)
+        else:
+            describe = _DESCRIBE[resource.resource_type]
+            entries = describe(resource.resource_name, wanted, ctx.services)
+            result.configs = [_result(entry, request) for entry in entries]
     except Exception as error:
         refused = refusal(error, f"DescribeConfigs of {resource.resource_name!r}")
         result.error_code = refused.code
         result.error_message = refused.message
-        result.configs.clear()
     return result
 
 
-def _topic(name: str, wanted: Container[str], services: NodeServices) -> Iterable[DescribedConfig]:
+def _topic(
+    name: str,
+    wanted: Container[str],
+    request: DescribeConfigsRequest,
+    services: NodeServices,
+    shared: Shared,
+) -> list[DescribeConfigsResourceResult]:
     problem = invalid_topic_name(name)
     if problem is not None:
         raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION, problem)
     if name not in services.image.topics:
         raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "")
-    return describe_topic(services.configs.topic(name), wanted)
+    topic = services.configs.topic(name)
+    keys = filter(wanted.__contains__, topic_keys(services.config.release))
+    settings = [(key, topic.overrides.get(key)) for key in keys]
+    for entry in describe_topic(topic, {each[0] for each in settings if each not in shared}):
+        shared[entry.name, topic.overrides.get(entry.name)] = _result(entry, request)
+    return list(filter(None, map(shared.get, settings)))
 
 
 def _broker(name: str, wanted: Container[str], services: NodeServices) -> Iterable[DescribedConfig]:
@@ -164,12 +184,12 @@ def _group(name: str, wanted: Container[str], services: NodeServices) -> Iterabl
 
 
 _DESCRIBE: Mapping[int, Describe] = {
-    ResourceType.TOPIC: _topic,
     ResourceType.BROKER: _broker,
     ResourceType.BROKER_LOGGER: _loggers,
     ResourceType.CLIENT_METRICS: _client_metrics,
     ResourceType.GROUP: _group,
 }
+_KINDS = (ResourceType.TOPIC, *_DESCRIBE)
 
 
 def _node_id(name: str) -> int:

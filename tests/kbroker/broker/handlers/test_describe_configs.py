@@ -69,6 +69,31 @@ def test_topic_configs_are_described_with_their_values_sources_and_types(version
         assert (retention.config_type, policy.config_type) == (5, 7)
 
 
+@pytest.mark.parametrize("synonyms", [False, True])
+async def test_each_of_many_topics_is_described_as_it_would_be_alone(
+    mock_clock, synonyms: bool
+) -> None:
+    rig = ClusterRig()
+    own = [{}, {"retention.ms": "5"}, {"retention.ms": "6", "internal.segment.bytes": "2000"}, {}]
+    for number, configs in enumerate(own):
+        rig.add_topic(f"t{number}")
+        for key, value in configs.items():
+            rig.set_config(TOPIC, f"t{number}", key, value)
+    resources = [
+        DescribeConfigsResource(TOPIC, f"t{number}", keys)
+        for keys in (["segment.ms", "unknown"], None, ["internal.segment.bytes", "retention.ms"])
+        for number in range(len(own) + 1)  # the last does not exist
+    ]
+    request = DescribeConfigsRequest(resources=resources, include_synonyms=synonyms)
+    response = await describe_configs.handle(request, rig.context(LATEST))
+    assert codec.decode(
+        DescribeConfigsResponse, LATEST, codec.encode(response, LATEST)
+    ).results == [
+        ask(rig, TOPIC, each.resource_name, keys=each.configuration_keys, synonyms=synonyms)
+        for each in resources
+    ]
+
+
 def test_synonyms_are_returned_only_on_request() -> None:
     rig = ClusterRig()
     rig.add_topic("t")
