@@ -188,7 +188,9 @@ async def _list(cluster: Cluster, types: list[ResourceType], as_json: bool) -> N
 
 
 async def _describe(cluster: Cluster, resource: Resource, arguments: argparse.Namespace) -> None:
-    described = await describe_configs(cluster, [resource], documentation=arguments.documentation)
+    described = await describe_configs(
+        cluster, [resource], synonyms=True, documentation=arguments.documentation
+    )
     unset = _UNSET_FOR.get(resource.type, {ConfigSource.DEFAULT_CONFIG})
     configs = [c for c in described[resource] if arguments.all or c.source not in unset]
     if arguments.json:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.client.errors import ClientError, Unsupported, check
@@ -49,8 +49,7 @@ class Synonym(NamedTuple):
     source: ConfigSource
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Config:
+class Config(NamedTuple):
     """One key; a sensitive one has no value."""
 
     name: str
@@ -74,6 +73,7 @@ async def describe_configs(
     cluster: Cluster,
     resources: Sequence[Resource],
     *,
+    synonyms: bool = False,
     documentation: bool = False,
     node_id: int | None = None,
     by_name: bool = True,
@@ -97,7 +97,7 @@ async def describe_configs(
                 )
                 for resource in asked
             ],
-            include_synonyms=True,
+            include_synonyms=synonyms,
             include_documentation=documentation,
         )
         response = await _ask(cluster, node, request, DescribeConfigsResponse)
@@ -116,17 +116,15 @@ async def describe_configs(
 
 
 def _config(config: DescribeConfigsResourceResult) -> Config:
+    synonyms = (Synonym(each.name, each.value, _source(each.source)) for each in config.synonyms)
     return Config(
-        name=config.name,
-        value=config.value,
-        source=_source(config.config_source),
-        is_read_only=config.read_only,
-        is_sensitive=config.is_sensitive,
-        synonyms=tuple(
-            Synonym(synonym.name, synonym.value, _source(synonym.source))
-            for synonym in config.synonyms
-        ),
-        documentation=config.documentation,
+        config.name,
+        config.value,
+        _source(config.config_source),
+        config.read_only,
+        config.is_sensitive,
+        tuple(synonyms),
+        config.documentation,
     )
 
 
@@ -226,5 +224,6 @@ async def _check_exists(cluster: Cluster, resource: Resource) -> None:
         await cluster.topic(resource.name, needs_leaders=False)
 
 
+@cache  # of an int8, which each of many entries has
 def _source(number: int) -> ConfigSource:
     return ConfigSource(number) if number in set(ConfigSource) else ConfigSource.UNKNOWN

@@ -166,7 +166,7 @@ async def _describe(cluster: Cluster, kind: str, name: str | None, is_all: bool)
             print(f"Default configs for {kind} in the cluster are:")
         source = own_source if each else ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG
         resource = Resource(resource_type, each)
-        for config in (await describe_configs(cluster, [resource]))[resource]:
+        for config in (await describe_configs(cluster, [resource], synonyms=True))[resource]:
             if is_all or config.source is source:
                 synonyms = ", ".join(
                     f"{other.source.name}:{other.name}={_text(other.value)}"
