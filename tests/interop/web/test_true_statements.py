@@ -124,7 +124,7 @@ def test_spaces_around_a_stored_name_are_marked_and_its_form_keeps_them(
     visit("schemas?search=spaced")
     assert page.locator("td .spaces").evaluate(MARKS) == '"␣"'
     click(page, re.compile("spaced"), "link")
-    expect(page.locator("h1 .spaces")).to_be_visible()
+    assert page.locator("h1 .spaces").evaluate(MARKS) == '"␣"'
     submit(page, "New version", "Register", schema='"long"')
     shows(page, "Registered version 2", "#toast")
 
@@ -134,9 +134,9 @@ def test_spaces_around_a_stored_name_are_marked_and_its_form_keeps_them(
     acl = {"principal": "User:eve", "resource_name": "orders ", "permission": "allow"}
     page.route("**/api/acls", lambda r: r.fulfill(json=r.fetch().json() | {"rows": [acl]}))
     visit("acls")
-    expect(page.locator("td[data-title=Name] .spaces")).to_be_visible()
+    assert page.locator("td[data-title=Name] .spaces").evaluate(MARKS) == '"␣"'
     page.locator("td button").click()
-    expect(page.locator("dialog .spaces")).to_be_visible()
+    assert page.locator("dialog .spaces").evaluate(MARKS) == '"␣"'
 
 
 def test_a_quoted_operand_finds_the_text_and_not_the_number(page, visit, config):
@@ -150,8 +150,8 @@ def test_a_quoted_operand_finds_the_text_and_not_the_number(page, visit, config)
     ("opener", "first_call"), [("Produce again", "records.line"), ("Produce record", "about")]
 )
 def test_a_double_click_opens_one_form(page, visit, config, opener, first_call):
-    write(config, "zips", "not JSON")
-    visit("record?topic=zips&partition=0&offset=0")
+    write(config, "twice", "v")
+    visit("record?topic=twice&partition=0&offset=0")
     page.get_by_role("button", name="Produce again").wait_for()
     calls, held = sent(page, first_call), []
     page.route("**/api/about", lambda request: held.append(request))
