@@ -374,3 +374,39 @@ def test_text_that_begins_like_json_is_never_taken_for_a_string(kind, text, prob
 def test_a_payload_that_its_schema_cannot_have_written_is_not_decoded(kind, payload, problem):
     with pytest.raises(ValueError, match=problem):
         decode("AVRO", kind, payload)
+
+
+@pytest.mark.parametrize(
+    ("kind", "payload", "reason"),
+    [
+        ("long", b"\x80", "Read 0 bytes, expected 1"),
+        ("long", b"\xff" * 9 + b"\2", "Varint is too long"),
+        ("long", b"\xff" * 9 + b"\x81\0", "Varint is too long"),
+        ("string", b"\6ab", "Read 2 bytes, expected 3"),
+        ("string", b"\1", "Requested -1 bytes"),
+        ("string", b"\xfe\xff\xff\x7fa", "only 1 remain"),
+        (array("int"), b"\xfe\xff\xff\x7f\0", "Read 0 bytes, expected 1"),
+        (["null", "int"], b"\1", "has no index -1"),
+    ],
+)
+def test_a_malformed_payload_is_refused(kind, payload, reason):
+    with pytest.raises(ValueError, match=reason):
+        decode("AVRO", kind, payload)
+
+
+def test_blocks_with_and_without_a_size_are_read():
+    assert decode("AVRO", array("int"), b"\3\4\2\4" + b"\2\6\0").text == "[1,2,3]"
+
+
+def test_a_repeated_key_of_a_map_has_the_value_and_the_branch_of_its_last_entry():
+    schema = {"type": "map", "values": ["int", "long"]}
+    decoded = decode("AVRO", schema, b"\6" + b"\2a\2\2" + b"\4ab\2\4" + b"\2a\0\6" + b"\0")
+    assert (decoded.text, decoded.variant.branches) == ('{"a":3,"ab":2}', {"/ab": "long"})
+
+
+def test_an_array_of_records_that_double_without_bytes_is_refused():
+    kind = record("R0", a="null")
+    for number in range(1, 30):
+        kind = record(f"R{number}", a=kind, b=f"R{number - 1}")
+    with pytest.raises(ValueError, match="too complex"):
+        decode("AVRO", array(kind), b"\2\0")

@@ -185,3 +185,27 @@ def test_a_value_is_accepted_if_a_validator_that_checks_everything_accepts_it(sc
 )
 def test_a_refusal_names_the_place(schema, value, problem):
     assert problem in refusal("JSON", schema, value)
+
+
+def test_a_subschema_that_two_dynamic_scopes_share_follows_each_of_them():
+    def list_of(name):
+        return {"$id": name, "$ref": "list", "$defs": {"i": {"$dynamicAnchor": "i", "type": name}}}
+
+    generic = {
+        "$id": "list",
+        "items": {"$dynamicRef": "#i"},
+        "$defs": {"i": {"$dynamicAnchor": "i"}},
+    }
+    schema = {
+        "$schema": DRAFTS[-1],
+        "$id": "http://a/root",
+        "properties": {"a": {"$ref": "string"}, "b": {"$ref": "number"}},
+        "$defs": {"list": generic, "string": list_of("string"), "number": list_of("number")},
+    }
+    values = [{"a": ["x"], "b": [1]}, {"a": [1]}, {"b": ["x"]}]
+    assert [fits(schema, each) for each in values * 2] == [True, False, False] * 2
+
+
+def test_subschemas_beyond_those_that_are_kept_are_applied_too():
+    schema = {"allOf": [{}] * 500 + [HAS_A]}
+    assert [fits(schema, {"a": each}) for each in (1, "x") * 2] == [True, False] * 2

@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from kbroker.services.registry import budget, decoding, formats, spelling
+from kbroker.services.registry import budget, decoding, formats, spelling, state
+from kbroker.services.registry.api import matching
 from kbroker.services.registry.budget import Budget, TooCostly, pay, spend, within
 from kbroker.services.registry.cache import SizedCache
 from kbroker.services.registry.errors import InvalidSchema
@@ -159,17 +160,20 @@ def test_references_are_limited_in_length_and_to_the_schemas_format(api, monkeyp
         assert api.register("s", '"int"', references=twice) == result
 
 
-def test_a_lookup_reads_a_reference_once_for_all_versions(api, monkeypatch):
+def test_a_stored_text_is_read_once_for_all_versions_and_requests(api, monkeypatch):
     def version(number):
         return {"schema": record(**{f"f{number}": "T"}), "references": reference("T", "t")}
 
     api("PUT /config", compatibility="NONE")
     api.register("t", record("T"))
+    stored, given, real = [], [], spelling.own_structure
+    monkeypatch.setattr(state, "own_structure", lambda text: stored.append(text) or real(text))
+    monkeypatch.setattr(matching, "own_structure", lambda text: given.append(text) or real(text))
     assert [api.register("s", **version(n)) for n in range(5)] == [2, 3, 4, 5, 6]
-    read, real = [], spelling._avro_structure
-    monkeypatch.setattr(spelling, "_avro_structure", lambda text: read.append(text) or real(text))
+    given.clear()
     assert api("POST /subjects/s", schema=record(f0=record("T")))["id"] == 2
-    assert len(read) == len(set(read)) == 7
+    assert len(stored) == len(set(stored)) == 6
+    assert len(given) == 1
     assert api("POST /subjects/s", schema=record(f0=record("T", a="int"))) == 40403
     assert api("POST /subjects/s", schema=[record(f0=record("T"))]) == 40403
 
