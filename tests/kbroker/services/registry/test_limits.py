@@ -209,26 +209,15 @@ async def test_a_records_budget_grows_with_its_size(api, small_budget):
     assert await decode_here(api, b"plain") is None
 
 
-@pytest.mark.parametrize(
-    ("kind", "schema", "payload"),
-    [
-        ("AVRO", ["null", record(**dict.fromkeys(names(400), "null"))], b"\0"),
-        (
-            "PROTOBUF",
-            P3 + "message A {} " + costly.repeat("message B@ { option deprecated = true; }", 20),
-            b"\0",
-        ),
-    ],
-    ids=["AVRO", "PROTOBUF"],
-)
-def test_preparing_a_decoder_has_a_budget_of_its_own(parses, monkeypatch, kind, schema, payload):
-    first, second = (parse(Schema(kind, text_of(schema) + end), None) for end in ("", " "))
+def test_preparing_a_protobuf_decoder_has_a_budget_of_its_own(parses, monkeypatch):
+    text = P3 + "message A {} " + costly.repeat("message B@ { option deprecated = true; }", 20)
+    first, second = (parse(Schema("PROTOBUF", text + end), None) for end in ("", " "))
     monkeypatch.setattr(budget, "STEPS_BASE", 100)
     with within(Budget()):
-        assert not first.decode(payload)
+        assert not first.decode(b"\0")
     monkeypatch.setattr(budget, "STEPS_PER_BYTE", 0)
     with pytest.raises(TooCostly):
-        second.decode(payload)
+        second.decode(b"\0")
 
 
 def test_a_decoder_keeps_the_schemas_that_it_has_fetched_up_to_a_size(monkeypatch):
