@@ -35,7 +35,7 @@ RUN --mount=type=secret,id=pip,target=/etc/pip.conf --mount=type=secret,id=ca,ta
     && $pip --python /opt/kbroker/bin/python install --no-compile -c /versions.txt -r /requirements.txt \
     && cd /opt/kbroker/lib/*/site-packages \
     # The libraries' own tests, and the 12 MB of zstandard's backend for PyPy.
-    && rm -rf ./*/tests ./*/_tests trio/_core/_tests avro/test zstandard/_cffi.* \
+    && rm -rf ./*/tests ./*/_tests trio/_core/_tests zstandard/_cffi.* \
     && python3 -m compileall -q -j 0 /opt/kbroker/lib
 
 FROM libraries AS program

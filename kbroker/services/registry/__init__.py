@@ -29,5 +29,5 @@ def encode_seed(seed: Seed) -> Seed:
 
 def require_registry(option: str) -> None:
     """Raise UserError, which names `option`, unless at least Avro can be served."""
-    if (sentence := why_missing(option, "registry", "hypercorn", "starlette", "avro")) is not None:
+    if (sentence := why_missing(option, "registry", "hypercorn", "starlette")) is not None:
         raise UserError(sentence)

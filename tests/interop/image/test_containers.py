@@ -151,7 +151,7 @@ def test_the_image_keeps_nothing_of_the_build_and_has_all_extras(engine):
     variables = engine.client.images.get(IMAGE).attrs["Config"]["Env"]
     names = {"PATH", "KAFKA_HOME", "KBROKER_HTTP_HOST", "LANG"}
     assert {each.partition("=")[0] for each in variables} == names
-    modules = "argcomplete, avro, cryptography, google.type.date_pb2, hypercorn, jsonschema, jwt"
+    modules = "argcomplete, cryptography, google.type.date_pb2, hypercorn, jsonschema, jwt"
     modules += ", OpenSSL"
     script = (
         f"/opt/kbroker/bin/python -c 'import {modules}' && ! ls -d /etc/pip* /build 2>&- | grep ."
