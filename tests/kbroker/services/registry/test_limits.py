@@ -13,7 +13,7 @@ from kbroker.services.registry.formats import incompatibilities, parse
 from kbroker.services.registry.schema import Schema
 from tests.kbroker.services.registry import costly
 from tests.kbroker.services.registry.clients import record, reference, store
-from tests.kbroker.services.registry.costly import P3, array, delimited, names, text_of, varint
+from tests.kbroker.services.registry.costly import P3, array, delimited, text_of, varint
 
 ID_1 = b"\0\0\0\0\1"
 

@@ -2,7 +2,7 @@
 
 A `Subschema` is the validator that the keywords of the library `jsonschema` are given. The
 library's own builds a validator and resolves each reference anew for every value. `jsonschema-rs`
-cannot be given a budget, and forty lines of `anyOf` keep it busy for days.
+cannot be given a budget, and takes exponential time to explain a refusal by nested `anyOf`.
 """
 
 from __future__ import annotations
