@@ -480,10 +480,10 @@ MUTANTS = [
     Mutant(
         "a follower is read above its high watermark",
         "kbroker/broker/requests/fetch_reader.py",
-        "            end_offset = partition.readable_end(self.isolation_level)\n",
-        "            end_offset = partition.readable_end(self.isolation_level)\n"
-        "            if not partition.is_leader:\n"
-        "                end_offset = log.log_end_offset\n",
+        "            end_offset = answer.high_watermark\n",
+        "            end_offset = answer.high_watermark\n"
+        "        if not partition.is_leader:\n"
+        "            end_offset = log.log_end_offset\n",
         nodes=3,
     ),
     Mutant(

@@ -175,7 +175,7 @@ class _DelayedFetch(DelayedOperation[FetchResponse]):
     def try_end_wait(self, *, is_expired: bool) -> bool:
         self.stop_watching()
         reader = self._reader
-        reader.read()
+        reader.read(has_same_leaders=not self._has_changed)
         if (
             is_expired
             or reader.failed
@@ -199,14 +199,16 @@ def _wanted(request: FetchRequest, ctx: RequestContext, by_id: bool) -> dict[Key
         if by_id:
             known = topics_by_id.get(topic.topic_id)
             name = known.name if known is not None else ""
+        key = topic.topic_id if by_id else name
         for p in topic.partitions:
-            wanted[(topic.topic_id if by_id else name, p.partition)] = FetchPartition(
+            epoch = p.current_leader_epoch
+            wanted[key, p.partition] = FetchPartition(
                 name,
                 topic.topic_id,
                 p.partition,
                 p.fetch_offset,
                 p.partition_max_bytes,
-                max(p.current_leader_epoch, -1),  # unlike ListOffsets, any negative is none
+                epoch if epoch >= 0 else -1,  # unlike ListOffsets, any negative is none
                 p.last_fetched_epoch,
                 p.log_start_offset,
             )

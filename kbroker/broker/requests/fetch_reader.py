@@ -38,6 +38,8 @@ if TYPE_CHECKING:
     from kbroker.security.authorization.authorizer import Access
     from kbroker.storage.log.unified_log import Log
 
+    Answer = tuple[FetchPartition, PartitionData]
+
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 UNCONVERTED_FETCH_VERSION = 4  # the first whose records are sent as they are stored
 STORAGE_ERROR_VERSION = 6
@@ -50,6 +52,7 @@ _NO_ERROR = ErrorCode.NONE.value
 _NOT_DIVERGING = EpochEndOffset()
 _NO_LEADER = LeaderIdAndEpoch()
 _NO_SNAPSHOT = SnapshotId()
+_NONE_ABORTED: list[AbortedTransaction] = []
 # Errors that Kafka finds before it reads, in the order of its response.
 _UNKNOWN = (
     ErrorCode.UNKNOWN_TOPIC_ID,
@@ -62,6 +65,7 @@ class FetchReader:
     """One fetch, which may read several times while it waits, and responds once."""
 
     __slots__ = (
+        "access",
         "answers",
         "bytes_max",
         "bytes_min",
@@ -92,18 +96,20 @@ class FetchReader:
         self.rack = ""
         if self.replica_id < 0 and ctx.services.config.replica_selector_class:
             self.rack = request.rack_id
-        self.answers: list[tuple[FetchPartition, PartitionData]] = []
+        self.answers: list[Answer] = []
+        self.access: Access | None = None  # the client's rights at the last read
         self.bytes_read = 0
         self.failed = False
         self.has_waited = False
 
-    def read(self) -> None:
-        """Read the due partitions afresh, within the size limits.
+    def read(self, *, has_same_leaders: bool = False) -> None:
+        """Read the due partitions, within the size limits.
 
         As in Kafka, unknown topic ids and then unknown partitions come last in the response.
+        `has_same_leaders`: none has changed its leader, failed or gone since the last read.
         """
-        self.answers = []
-        unknown: dict[ErrorCode, list[tuple[FetchPartition, PartitionData]]] = {}
+        earlier, self.answers = self.answers, []
+        unknown: dict[ErrorCode, list[Answer]] = {}
         self.bytes_read = 0
         self.failed = False
         left = self.bytes_max
@@ -112,7 +118,13 @@ class FetchReader:
         access = None if authorizer is None else authorizer.access(self.ctx.connection)
         if session is not None and session.access is not access:
             session.recheck_all(access)
+        is_same = has_same_leaders and access is self.access and self.replica_id < 0
+        idle = _still_idle(earlier) if is_same and session is None and not self.rack else {}
+        self.access = access
         for want in self.context.due():
+            if want in idle:
+                self.answers.append(idle[want])
+                continue
             want.has_read_all = False
             partition = None
             try:
@@ -243,10 +255,12 @@ class FetchReader:
             if self.ctx.services.leader_throttle.holds_back(partition, self.replica_id):
                 return answer
             end_offset = log.log_end_offset
+        elif self.isolation_level == READ_COMMITTED:
+            end_offset = answer.last_stable_offset
         else:
-            end_offset = partition.readable_end(self.isolation_level)
+            end_offset = answer.high_watermark
         if self.isolation_level == READ_COMMITTED:
-            answer.aborted_transactions = []
+            answer.aborted_transactions = _NONE_ABORTED
         if want.fetch_offset == end_offset or (
             end_offset < want.fetch_offset <= log.log_end_offset
         ):
@@ -395,6 +409,19 @@ class FetchReader:
         return response
 
 
+def _still_idle(answers: list[Answer]) -> dict[FetchPartition, Answer]:
+    """Return the answers of a consumer that is at the end, and to which nothing is new."""
+    return {
+        each[0]: each
+        for each in answers
+        if (want := each[0]).has_read_all
+        and (partition := want.partition) is not None
+        and want.fetch_offset == each[1].last_stable_offset == partition.high_watermark
+        and each[1].high_watermark == partition.high_watermark
+        and each[1].log_start_offset == partition.log.log_start_offset
+    }
+
+
 def _diverging_epoch(log: Log, want: FetchPartition) -> EpochEndOffset | None:
     """Return where the fetcher's log diverges from ours, or None (KIP-595).
 
@@ -408,12 +435,13 @@ def _diverging_epoch(log: Log, want: FetchPartition) -> EpochEndOffset | None:
     return None
 
 
-def _grouped(answers: list[tuple[FetchPartition, PartitionData]]) -> list[FetchableTopicResponse]:
+def _grouped(answers: list[Answer]) -> list[FetchableTopicResponse]:
     """Group consecutive partitions of the same topic, keeping their order (FetchResponse.of)."""
     topics: list[FetchableTopicResponse] = []
+    last = None
     for want, answer in answers:
-        if topics and topics[-1].topic == want.topic and topics[-1].topic_id == want.topic_id:
-            topics[-1].partitions.append(answer)
+        if last is not None and last.topic == want.topic and last.topic_id == want.topic_id:
+            last.partitions.append(answer)
         else:
-            topics.append(FetchableTopicResponse(want.topic, want.topic_id, [answer]))
+            topics.append(last := FetchableTopicResponse(want.topic, want.topic_id, [answer]))
     return topics

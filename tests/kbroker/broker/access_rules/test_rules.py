@@ -148,6 +148,22 @@ async def test_removing_a_read_acl_applies_to_an_idle_partition_of_a_fetch_sessi
         assert response.responses[0].partitions[0].error_code == DENIED
 
 
+async def test_removing_a_read_acl_applies_to_a_fetch_that_waits(autojump_clock):
+    async with running() as (admin, alice):
+        await add(admin, acl("READ"))
+        request = fetching()
+        request.max_wait_ms, request.min_bytes = 10_000, 1
+
+        async def remove_later():
+            await trio.sleep(1)
+            await remove(admin, acl("READ"))
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(remove_later)
+            response = await alice.call(request, FetchResponse, 12)
+        assert response.responses[0].partitions[0].error_code == DENIED
+
+
 async def test_a_transactional_batch_needs_write_on_its_transactional_id():
     """CVE-2018-17196."""
     records = batch(producer_id=1, producer_epoch=0, base_sequence=0, is_transactional=True)

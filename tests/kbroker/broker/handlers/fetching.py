@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, cast
 from kbroker.broker.handlers import fetch
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.disk.interface import FileRange
-from kbroker.storage.record.batch import batches
+from kbroker.storage.record.batch import ControlType, batches, control_key, end_transaction_value
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.messages.fetch import (
     FetchPartition,
     FetchRequest,
@@ -107,3 +108,21 @@ def offsets(answer: PartitionData) -> list[tuple[int, int]]:
 def fill(partition: Partition, *counts: int, value: bytes = b"x" * 100) -> None:
     for count in counts:
         partition.append(batch(*[value] * count), NOW_MS, Origin.CLIENT)
+
+
+def transaction(partition: Partition, producer_id: int, end: ControlType | None) -> None:
+    """Append two transactional records, and a marker if `end` is given."""
+    records = [NewRecord(NOW_MS, None, b"x"), NewRecord(NOW_MS, None, b"y")]
+    data = build_batch(
+        records, producer_id=producer_id, producer_epoch=0, base_sequence=0, is_transactional=True
+    )
+    partition.append(memoryview(bytearray(data)), NOW_MS, Origin.CLIENT)
+    if end is not None:
+        marker = build_batch(
+            [NewRecord(NOW_MS, control_key(end), end_transaction_value(0))],
+            producer_id=producer_id,
+            producer_epoch=0,
+            is_control=True,
+            is_transactional=True,
+        )
+        partition.append(memoryview(bytearray(marker)), NOW_MS, Origin.COORDINATOR)

@@ -11,10 +11,8 @@ import pytest
 from kbroker.broker.partitions.deletion import delete_records
 from kbroker.broker.partitions.fetch_sessions import FetchContext
 from kbroker.broker.partitions.fetch_sessions import FetchPartition as Wanted
-from kbroker.storage.append_origin import Origin
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.record.batch import ControlType, control_key, end_transaction_value
-from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.batch import ControlType
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.fetch import ForgottenTopic
 from tests.kbroker.broker.broker_parts import NOW_MS
@@ -22,12 +20,11 @@ from tests.kbroker.broker.cluster_image import NODE_ID, topic_id
 from tests.sim.simulator.disk import SimDisk
 
 from .data_path import DataPath, partition_state
-from .fetching import LATEST, content, fill, offsets, only, request, send, wanted
+from .fetching import LATEST, content, fill, offsets, only, request, send, transaction, wanted
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from kbroker.broker.partitions.partition import Partition
 
 MISSING = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
@@ -56,24 +53,6 @@ def test_read_committed_ends_at_the_high_watermark_before_a_later_transaction(
     answer = only(send(path, request(wanted(), isolation_level=1)))
     assert (answer.high_watermark, answer.last_stable_offset) == (1, 1)
     assert offsets(answer) == [(0, 0)]
-
-
-def transaction(partition: Partition, producer_id: int, end: ControlType | None) -> None:
-    """Append two transactional records, and a marker if `end` is given."""
-    records = [NewRecord(NOW_MS, None, b"x"), NewRecord(NOW_MS, None, b"y")]
-    data = build_batch(
-        records, producer_id=producer_id, producer_epoch=0, base_sequence=0, is_transactional=True
-    )
-    partition.append(memoryview(bytearray(data)), NOW_MS, Origin.CLIENT)
-    if end is not None:
-        marker = build_batch(
-            [NewRecord(NOW_MS, control_key(end), end_transaction_value(0))],
-            producer_id=producer_id,
-            producer_epoch=0,
-            is_control=True,
-            is_transactional=True,
-        )
-        partition.append(memoryview(bytearray(marker)), NOW_MS, Origin.COORDINATOR)
 
 
 @pytest.mark.parametrize("crashed", [False, True])

@@ -10,18 +10,37 @@ import trio
 import trio.testing
 
 from kbroker.broker.handlers import fetch
+from kbroker.broker.partitions.deletion import delete_records
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
+from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.log.flush import flush
 from kbroker.storage.log_config import LogConfig
+from kbroker.storage.record.batch import ControlType
+from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchResponse
 from tests.kbroker.broker.cluster_image import NODE_ID
 
 from .data_path import DataPath, batch, partition_state
-from .fetching import LATEST, MEGABYTE, content, fill, offsets, only, request, send, waiting, wanted
+from .fetching import (
+    LATEST,
+    MEGABYTE,
+    content,
+    fill,
+    offsets,
+    only,
+    request,
+    send,
+    transaction,
+    waiting,
+    wanted,
+)
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
+
+    from kbroker.broker.partitions.partition import Partition
 
 ONE = len(batch(b"x" * 100))
 
@@ -206,6 +225,56 @@ async def test_a_long_poll_wakes_on_append(
         response = await waiting(path, request(wanted(), wait_ms=60_000))
     assert offsets(only(response)) == [(0, 1)]
     assert trio.current_time() - started == pytest.approx(3)
+
+
+def fence(partition: Partition) -> None:
+    partition.apply(partition_state(NODE_ID, leader_epoch=6))
+
+
+CHANGES: dict[str, Callable[[Partition], object]] = {
+    "nothing": lambda partition: None,
+    "an append": lambda partition: fill(partition, 1),
+    "an open transaction": lambda partition: transaction(partition, 2, None),
+    "an aborted transaction": lambda partition: transaction(partition, 2, ControlType.ABORT),
+    "deleted records": lambda partition: delete_records(partition, 1),
+    "a new leader epoch": fence,
+    "a failed disk": lambda partition: partition.go_offline(),
+}
+
+
+@pytest.mark.parametrize("change", CHANGES)
+@pytest.mark.parametrize("isolation_level", [0, 1])
+async def test_after_its_wait_a_fetch_without_a_session_responds_as_a_new_one_would(
+    path: DataPath, autojump_clock: trio.testing.MockClock, isolation_level: int, change: str
+) -> None:
+    partitions = [path.add("t", index) for index in range(3)]
+    for partition in partitions:
+        fill(partition, 2)
+    ends = [wanted(2, index=index, leader_epoch=5) for index in range(3)]
+    asked = request(*ends, wait_ms=1000, isolation_level=isolation_level)
+    delayed = waiting(path, asked)
+    CHANGES[change](partitions[1])
+    late = await delayed
+    asked.max_wait_ms = 0
+
+    def as_bytes(response: FetchResponse) -> list[object]:
+        chunks = codec.encode_chunks(response, LATEST)
+        return [each.read() if isinstance(each, FileRange) else each for each in chunks]
+
+    assert as_bytes(late) == as_bytes(send(path, asked))
+
+
+async def test_after_its_wait_a_fetch_without_a_session_reads_only_what_has_changed(
+    path: DataPath, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    partitions = [path.add("t", index) for index in range(20)]
+    delayed = waiting(path, request(*(wanted(index=index) for index in range(20)), wait_ms=1000))
+    fill(partitions[7], 1)
+    read, get = [], path.table.get
+    monkeypatch.setattr(path.table, "get", lambda *place: read.append(place) or get(*place))
+    (topic,) = (await delayed).responses
+    assert [each.high_watermark for each in topic.partitions] == [0] * 7 + [1] + [0] * 12
+    assert read == [("t", 7)]
 
 
 async def test_a_long_poll_waits_for_min_bytes_over_all_partitions(
