@@ -42,7 +42,6 @@ if TYPE_CHECKING:
     from kbroker.testing.defaults import Default
     from kbroker.testing.process import Surroundings
     from kbroker.testing.spares import Spares
-    from kbroker.testing.verdicts import Verdict
 
 IN_PROCESS = "kafka_in_process"
 RELEASE = "kafka_release"
@@ -121,6 +120,7 @@ def pytest_addhooks() -> None:
         sys.meta_path.remove(_PlainFinder)
     sys.meta_path.insert(0, _PlainFinder)
     # These capture the system's functions, which must happen before a conftest.py patches them.
+    import kbroker.system.current_run
     import kbroker.system.processes
     import kbroker.system.templates  # noqa: F401
 
@@ -291,7 +291,8 @@ class _Judge:
 
         for verdict in verdicts():
             try:
-                if text := _without_counts(verdict.judge(), verdict):
+                # Without what the checker saw, tests with equal findings share one report.
+                if text := verdict.judge(has_counts=False):
                     self._findings.setdefault(item, []).append(text)
             except CheckFailed as error:
                 raise pytest.fail.Exception(str(error), pytrace=False) from None
@@ -322,15 +323,6 @@ class _Judge:
             vars(report)["kafka_findings"] = texts
         if seen := {each.id: each.seen for each in verdicts() if each.seen is not None}:
             vars(report)["kafka_seen"] = seen
-
-
-def _without_counts(text: str, verdict: Verdict) -> str:
-    """Remove what the checker saw from a report, so that tests with equal findings share one."""
-    from kbroker.harness.control.reports import has_seen_nothing, seen_text
-
-    if verdict.seen is None or has_seen_nothing(verdict.seen):
-        return text
-    return text.replace(f"\n{seen_text(verdict.seen)}", "")
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import traceback
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -31,6 +31,8 @@ class _Draft(NamedTuple):
     title: str
     lines: list[str]
     pending: str | None = None
+    is_used: bool = False  # by the test
+    is_left_out: bool = False  # since the test has used only other brokers
 
     def published(self) -> list[str]:
         return [*self.lines, publish(self.pending, RUN.began_s)] if self.pending else self.lines
@@ -46,19 +48,22 @@ class Reporter:
     has_kept: bool = False
     test: str = ""  # that has started the broker, for a failure without a name
 
-    def lines(self, failed_test: str | None = None, began_s: float = 0) -> list[str]:
-        """Return the report. With a `keep_dir` and a test's name, even "", also keep the data."""
-        return self.draft(failed_test, began_s).published()
-
     def draft(self, failed_test: str | None, began_s: float) -> _Draft:
+        """Make the report. With a `keep_dir` and a test's name, even "", also keep the data."""
         has_failed = failed_test is not None
+        needs_use = has_failed and began_s > 0
         try:
-            asked = {"has_failed": has_failed, "began_s": began_s}
-            lines = self.remote.call("report", asked, REPORT_PATIENCE_S)
+            lines = self._ask(began_s, has_failed=has_failed, needs_use=needs_use)
+            is_used = bool(lines)
+            if needs_use and not is_used:
+                # If the test has used no broker at all, that may be why it has failed.
+                if self._is_other_used(began_s):
+                    return _Draft(self.title, [], is_left_out=True)
+                lines = self._ask(began_s, has_failed=True, needs_use=False)
         except ControlError as error:
             return _Draft(self.title, [f"The state of the broker is not known. {error}"])
         if not has_failed or self.keep_dir is None:
-            return _Draft(self.title, lines)
+            return _Draft(self.title, lines, None, is_used)
         self.has_kept = True
         about = {
             "test": failed_test or self.test,
@@ -69,8 +74,22 @@ class Reporter:
         try:
             pending = self.remote.call("keep", {"directory": self.keep_dir, **about})
         except ControlError as error:
-            return _Draft(self.title, [*lines, f"{NOT_KEPT} {error}"])
-        return _Draft(self.title, lines, pending)
+            return _Draft(self.title, [*lines, f"{NOT_KEPT} {error}"], None, is_used)
+        return _Draft(self.title, lines, pending, is_used)
+
+    def _ask(self, began_s: float, *, has_failed: bool, needs_use: bool) -> list[str]:
+        asked = {"has_failed": has_failed, "began_s": began_s, "needs_use": needs_use}
+        lines: list[str] = self.remote.call("report", asked, REPORT_PATIENCE_S)
+        return lines
+
+    def _is_other_used(self, began_s: float) -> bool:
+        if any(each.is_used for each in list(_held.values())):
+            return True
+        for other in [each for each in list(_running.values()) if each is not self]:
+            with suppress(ControlError):  # its own report says why
+                if other._ask(began_s, has_failed=True, needs_use=True):
+                    return True
+        return False
 
     def hold(self) -> None:
         """Report now, since the broker may be gone when the test's outcome is known."""
@@ -84,7 +103,7 @@ class Reporter:
         if RUN.test is not None:  # the test may expect this failure
             self.hold()
             return ""
-        return "\n".join([self.title, *self.lines(test)])
+        return "\n".join([self.title, *self.draft(test, 0).published()])
 
 
 @contextmanager
@@ -112,9 +131,10 @@ def reporter_of(remote: Remote) -> Reporter:
 
 def sections(failed_test: str | None = None) -> Iterator[tuple[str, str]]:
     """Yield a title and a text for each broker or cluster that has something to report."""
-    drafts = {remote: _held.pop(remote) for remote in list(_held)}
+    drafts = dict(_held)
     for remote, reporter in list(_running.items()):
         drafts[remote] = drafts.get(remote) or reporter.draft(failed_test, RUN.test_began_s)
+    _held.clear()
     for draft in drafts.values():
         if lines := draft.published():
             yield draft.title, "\n".join(lines)

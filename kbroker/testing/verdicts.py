@@ -8,7 +8,13 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from kbroker.harness.control.errors import ControlError
-from kbroker.harness.control.reports import NO_ACCOUNT, chaos_text, errors_of, has_seen_nothing
+from kbroker.harness.control.reports import (
+    NO_ACCOUNT,
+    chaos_text,
+    errors_of,
+    findings_text,
+    has_seen_nothing,
+)
 
 from .defaults import CHAOS_KEY, CHECK_KEY, DRILL_DIR_KEY, STRICT_KEY
 
@@ -41,14 +47,17 @@ class Verdict:
         self._told_unchecked: set[str] = set()
         self.seen: dict[str, int] | None = None  # as of the last judgement
 
-    def judge(self) -> str:
+    def judge(self, *, has_counts: bool = True) -> str:
         """Return the report if it has new warnings, notes or things not checked, or else "".
 
         It is a warning too if the checker has seen nothing. Raises CheckFailed for new errors, and
         ControlError if the broker does not respond.
         """
         __tracebackhide__ = True
-        return self._judge(self._remote.call("findings", {})) if self._has_check else ""
+        if not self._has_check:
+            return ""
+        text = self._judge(result := self._remote.call("findings", {}))
+        return text if has_counts or not text else findings_text(result, has_counts=False)
 
     def _judge(self, result: Fields) -> str:
         __tracebackhide__ = True

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from dataclasses import dataclass, field
+from collections import defaultdict
 from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -14,8 +13,10 @@ from kbroker.client.admin.groups import subscribed_topics
 from kbroker.client.records.reading import END, Isolation
 from kbroker.wire.errors import ErrorCode
 
+from .journal import ITEMS_MAX
+
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Container, Iterator
 
     from .history import Event, History, Write
     from .journal import Entry
@@ -27,6 +28,9 @@ READ_ONLY: Final = frozenset(each.name for each in APIS if each.is_read_only)
 # These only tell a client what to do next. Any success with the same topic or group resolves them.
 _PROMPTS: Final = ("UNKNOWN_TOPIC_OR_PARTITION", "TOPIC_ALREADY_EXISTS", "REBALANCE_IN_PROGRESS")
 _RETRIABLE: Final = frozenset(each.name for each in ErrorCode if each.retriable)
+# After these, the records of a Produce may be stored.
+UNCERTAIN: Final = ("disconnected", "REQUEST_TIMED_OUT", "NOT_ENOUGH_REPLICAS_AFTER_APPEND")
+_NO_OFFSET: Final = 2**63  # above all others
 
 
 class Skip(NamedTuple):
@@ -38,19 +42,28 @@ class Skip(NamedTuple):
     lookup: Entry
 
 
-@dataclass(slots=True)
-class Fetches:
-    """One client's fetches from one partition that have returned something."""
+class Fetch(NamedTuple):
+    """A response that has brought a client something of one partition."""
 
-    isolation: Isolation
-    offsets: Counter[tuple[str, int]] = field(default_factory=Counter)  # with their connections
+    client_id: str
+    connection_id: str
+    time_s: float
+    isolation: Isolation | None  # a share group's is not in its requests
+    offset: int | None  # that the client asked for, unless the journal lacks it
+    end_offset: int  # of what the client could read
+    size_bytes: int | None  # None if it has acquired just these offsets
 
 
 class Activity:
     """The topics, groups, offsets and errors of the test that began at `began_s`."""
 
     def __init__(
-        self, entries: list[Entry], events: list[Event], writes: list[Write], began_s: float
+        self,
+        entries: list[Entry],
+        events: list[Event],
+        writes: list[Write],
+        recreations: list[Event],
+        began_s: float,
     ) -> None:
         """Take all entries, oldest first. If nothing precedes the test, everything is its own."""
         times_s = [each.time_s for each in entries[:1]] + [each.time_s for each in events]
@@ -59,7 +72,12 @@ class Activity:
         self.topics: dict[str | None, float] = {}  # that the test has used, with its first write
         self.first_offsets: dict[Partition, int] = {}  # that the test has written
         self.writes: dict[tuple[Partition, int], Entry] = {}  # by the offset of their batch
-        self.fetches: dict[Partition, dict[str, Fetches]] = defaultdict(dict)
+        self.undated: set[str | None] = set()  # topics that it has written at unknown offsets
+        self.fetches: dict[Partition, list[Fetch]] = defaultdict(list)
+        self.has_all_fetches = True  # the journal has left out no partition of a response
+        self.deleted_s = _deleted_s(entries, recreations)  # by topic, the last time
+        self.earlier_rules = {e.rule for e in events if e.rule and e.time_s < self.began_s}
+        self.aborts = [each for each in events if each.transactional_id]  # after a timeout
         self.changed_s: dict[str, float] = defaultdict(float)  # by group, also before the test
         self.own_groups: set[str] = set()  # that the test or one of its new connections has changed
         self.subscriptions: dict[str, set[str]] = defaultdict(set)  # by group, of all its joins
@@ -68,6 +86,8 @@ class Activity:
         self.heard_s: dict[str, float] = {}  # by member id; infinite while a request waits
         self.skips: dict[tuple[str, Partition], Skip] = {}  # by the connection that fetches
         self.resolved = _resolved(entries)
+        # By group and client id, the time of the first request that names the group.
+        self._clients_s: dict[str, dict[str, float]] = defaultdict(dict)
         self._asked: dict[str | None, set[str]] = defaultdict(set)  # topics, by client
         self._opened_s: dict[tuple[int, str], float] = {}  # by node and connection
         self._positions: dict[tuple[str, Partition], int] = {}
@@ -79,9 +99,38 @@ class Activity:
             self._change(event.group, event.time_s, event.time_s)
         for time_s, where, offset in writes:
             self._write(time_s, where, offset)
+        # Consumers that run all the time, and the broker's timers, are no sign of this test.
+        own_s = [e.time_s for e in events if e.kind not in ("retention", "timeout")]
+        own_s += [*self._opened_s.values(), *(e.time_s for e in entries if e.faults or e.errors)]
+        own_s += (each for each in self.topics.values() if each < inf)
+        is_busy = self.is_shared and (any(self.topics) or any(self.fetches.values()))
+        self.has_used_broker = is_busy or max(own_s, default=-1) >= began_s
         if not self.first_offsets:  # then nothing tells the test's consumers from the others
             self._use(inf, [topic for topic, _ in self.fetches])
             self.own_groups = {g for g, time_s in self.changed_s.items() if time_s >= self.began_s}
+
+    def first_own_offset(self, where: Partition) -> int:
+        """Return the offset below which all records are from before the test, as far as known."""
+        if not self.is_shared or where[0] in self.undated:
+            return 0
+        return self.first_offsets.get(where, _NO_OFFSET)
+
+    def skip_of(self, group: str, where: Partition) -> Skip | None:
+        """Return the group's start at the latest offset, unless it may have read what is before.
+
+        A Fetch names no group, so that of any client with the id of one of the group's counts.
+        """
+        skips = [e for e in self.skips.values() if (e.group, e.where) == (group, where)]
+        skip = max(skips, key=lambda each: each.lookup.time_s, default=None)
+        if skip is None or not self._is_current(where, skip.lookup.time_s):
+            return None
+        since_s = self._clients_s[group]
+        own = (e for e in self.fetches[where] if e.time_s >= since_s.get(e.client_id, inf))
+        return None if any((each.offset or 0) < skip.offset for each in own) else skip
+
+    def _is_current(self, where: Partition, time_s: float) -> bool:
+        """Return False if the topic of that time has been deleted, so its offsets mean nothing."""
+        return time_s > self.deleted_s.get(where[0] or "", 0)
 
     def _use(self, time_s: float, topics: list[str | None]) -> None:
         for each in topics if time_s >= self.began_s else ():
@@ -95,7 +144,8 @@ class Activity:
 
     def _write(self, time_s: float, where: Partition, offset: int) -> None:
         if time_s >= self.began_s:
-            self.first_offsets[where] = min(offset, self.first_offsets.get(where, offset))
+            if self._is_current(where, time_s):
+                self.first_offsets[where] = min(offset, self.first_offsets.get(where, offset))
             self.topics[where[0]] = min(time_s, self.topics.get(where[0], inf))
 
     def _add(self, entry: Entry) -> None:
@@ -108,21 +158,20 @@ class Activity:
         new = (each for each in named if entry.errors or each not in asked)
         self._use(time_s, [*new])
         asked.update(named)
+        for each in entry.named("group"):
+            self._clients_s[each].setdefault(client_name(entry), time_s)
         if body.get("member_id") and "transactional_id" not in body:
             self.heard_s[body["member_id"]] = entry.ended_s or inf
         if entry.api == "LeaveGroup" or body.get("member_epoch", 0) < 0:
-            self.leaves[body["group_id"]], is_change = entry, True
+            is_change = True
+            if entry.was_carried_out or (entry.outcome == "done" and not entry.errors):
+                self.leaves[body["group_id"]] = entry
         elif entry.api == "JoinGroup" or body.get("member_epoch") == 0:
             self.subscriptions[body["group_id"]].update(subscription(entry, body))
             is_change = True
         match entry.api:
             case "Produce":
-                # Without a response, the offsets are not known, and so no record counts as earlier.
-                parts = partitions(entry, body["topic_data"], "partition_data")
-                unknown = [(t, i, 0) for t, i, _ in parts] if body["acks"] == 0 else []
-                for topic, index, offset in (*unknown, *(each[:3] for each in entry.results)):
-                    self._write(time_s, (topic, index), offset)
-                    self.writes[(topic, index), offset] = entry
+                self._produce(entry, body)
             case "Fetch" | "ShareFetch":
                 self._fetch(entry, body, opened_s)
             case "OffsetCommit" | "TxnOffsetCommit":
@@ -134,6 +183,18 @@ class Activity:
                 self._look_up(entry, body)
         if is_change:
             self._change(group, time_s, opened_s)
+
+    def _produce(self, entry: Entry, body: Fields) -> None:
+        for topic, index, offset, _, _ in entry.results:
+            self._write(entry.time_s, (topic, index), offset)
+            self.writes[(topic, index), offset] = entry
+        has_failed_late = any(each in UNCERTAIN for each in (entry.outcome, *entry.errors))
+        is_unanswered = body["acks"] == 0 or entry.outcome == "pending"
+        is_uncertain = is_unanswered or (has_failed_late and not entry.faults)
+        if entry.time_s >= self.began_s and (is_uncertain or len(entry.results) == ITEMS_MAX):
+            for topic, index, _ in partitions(entry, body["topic_data"], "partition_data"):
+                self._write(entry.time_s, (topic, index), _NO_OFFSET if self.is_shared else 0)
+                self.undated.add(topic)
 
     def _look_up(self, entry: Entry, body: Fields) -> None:
         for topic, index, offset, _, _ in entry.results:
@@ -149,6 +210,8 @@ class Activity:
 
     def _fetch(self, entry: Entry, body: Fields, opened_s: float) -> None:
         connection = entry.connection_id
+        if _is_cut(body["topics"]):  # then the positions of the other partitions may have changed
+            self._positions = {k: at for k, at in self._positions.items() if k[0] != connection}
         for topic, index, part in partitions(entry, body["topics"] if entry.api == "Fetch" else []):
             key = connection, (topic, index)
             offset = self._positions[key] = part["fetch_offset"]
@@ -158,20 +221,48 @@ class Activity:
                 self.skips[key] = skip
             elif key in self.skips and offset < self.skips[key].offset:  # it has gone back
                 del self.skips[key]
-        for topic, index, _, _, amount in entry.results if entry.ended_s >= self.began_s else ():
-            if amount:
-                self._use(opened_s, [topic])
-                new = Fetches(Isolation(body.get("isolation_level") == 1))
-                fetches = self.fetches[topic, index].setdefault(entry.client_id or "a client", new)
-                if (offset := self._positions.get((connection, (topic, index)))) is not None:
-                    fetches.offsets[connection, offset] += 1
+        if entry.ended_s < self.began_s:
+            return
+        self.has_all_fetches &= len(entry.results) < ITEMS_MAX
+        who = client_name(entry), connection, entry.ended_s
+        for topic, index, low, end, amount in entry.results:
+            if not amount or not self._is_current(where := (topic, index), entry.ended_s):
+                continue
+            self._use(opened_s, [topic])
+            if entry.api == "ShareFetch":
+                fetch = Fetch(*who, None, low, end, None)
+            else:
+                isolation = Isolation(body["isolation_level"] == 1)
+                position = self._positions.get((connection, where))
+                fetch = Fetch(*who, isolation, position, low if isolation else end, amount)
+            self.fetches[where].append(fetch)
 
 
 async def activity_of(entries: list[Entry], history: History, began_s: float) -> Activity:
     """Go through the entries in a thread, since a broker may share this event loop."""
+    recreations = [each for each in history.of("recreate_topic") if not each.has_failed]
     return await trio.to_thread.run_sync(
-        Activity, entries, history.all(), [*history.writes], began_s
+        Activity, entries, history.all(), [*history.writes], recreations, began_s
     )
+
+
+def client_name(entry: Entry) -> str:
+    return entry.client_id or "a client"
+
+
+def _is_cut(topics: list[Fields]) -> bool:
+    return any("more" in e for topic in topics for e in (topic, *topic.get("partitions", ())))
+
+
+def _deleted_s(entries: list[Entry], recreations: list[Event]) -> dict[str, float]:
+    deleted = [(each.time_s, each.topic or "") for each in recreations]
+    for entry in (each for each in entries if each.api == "DeleteTopics"):
+        if entry.was_carried_out:
+            deleted += ((entry.time_s, each) for each in entry.named("topic"))
+        elif entry.outcome == "done" and (entry.failed_parts or not entry.errors):
+            spared = {name for _, name, _, _ in entry.failed_parts}
+            deleted += ((entry.time_s, e) for e in entry.named("topic") if e not in spared)
+    return {topic: time_s for time_s, topic in sorted(deleted)}
 
 
 def _resolved(entries: list[Entry]) -> set[tuple[Entry, str]]:
@@ -208,8 +299,12 @@ def blamed(entry: Entry) -> dict[str, list[str]]:
     return found
 
 
-def rules_text(entry: Entry) -> str:
-    return "".join(f" (fault rule {each})" for each in entry.faults)
+def rules_text(entry: Entry, earlier: Container[int]) -> str:
+    """Name the fault rules that have hit a request. Those in `earlier` precede the test."""
+    return "".join(
+        f" (fault rule {each}{', from before this test' * (each in earlier)})"
+        for each in entry.faults
+    )
 
 
 def subscription(entry: Entry, body: Fields) -> list[str]:

@@ -11,12 +11,11 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.common.text import printable
-from kbroker.controller.topic_names import INTERNAL_TOPICS
 
-from .activity import Activity, activity_of, blamed, rules_text
+from .activity import Activity, activity_of, blamed, client_name, rules_text
 from .errors import ControlError
 from .operations.requests import find_entries
-from .state_report import FEW_MAX, LINES_MAX, State, titled
+from .state_report import FEW_MAX, LINES_MAX, State, first_of, titled
 from .targets import Filter
 
 if TYPE_CHECKING:
@@ -30,13 +29,19 @@ JOURNAL_PATIENCE_S: Final = 3.0
 
 
 async def report_lines(
-    hub: Hub, *, has_failed: bool = True, began_s: float = 0, check_option: str = ""
+    hub: Hub,
+    *,
+    has_failed: bool = True,
+    began_s: float = 0,
+    check_option: str = "",
+    needs_use: bool = False,
 ) -> list[str]:
     """Describe a broker or cluster within PATIENCE_S and JOURNAL_PATIENCE_S.
 
     A part that cannot be read says why. The report is about the test that began at `began_s`, and
     `check_option` is how its user switches the checker on. Unless a test has failed, topics alone
-    make no report: programs take an empty one for health.
+    make no report: programs take an empty one for health. With `needs_use`, a broker that the test
+    has not used has no report either.
     """
     entries: list[Entry] = []
     warnings = ["The requests of clients are not known: a node did not respond."]
@@ -44,6 +49,8 @@ async def report_lines(
         # A node's response follows its earlier events, so the history is complete too.
         entries, warnings = await find_entries(hub, Filter(), since_s=began_s)
     test = await activity_of(entries, hub.history, began_s)
+    if needs_use and not (test.has_used_broker or warnings):
+        return []
 
     async def read(part: Callable[[State], Awaitable[list[str]]]) -> list[str]:
         await hub.check_majority()
@@ -51,7 +58,7 @@ async def report_lines(
             return await part(State(hub, cluster, test, is_complete=not warnings))
 
     parts = {
-        "nodes": partial(_nodes, hub),
+        "nodes": partial(_nodes, hub, test),
         "topics": partial(read, State.topics),
         "groups": partial(read, State.groups),
     }
@@ -74,6 +81,9 @@ async def report_lines(
     lines = [
         *found["nodes"],
         *errors,
+        *titled(
+            "Fault rules from before this test that are still active:", _earlier_rules(hub, test)
+        ),
         *titled("Timeouts:", _events(hub, "timeout", test)),
         *titled("Retention:", _events(hub, "retention", test)),
         *found["topics"],
@@ -94,17 +104,28 @@ async def absent_nodes(hub: Hub) -> dict[int, str]:
     }
 
 
-async def _nodes(hub: Hub) -> list[str]:
+async def _nodes(hub: Hub, test: Activity) -> list[str]:
+    killed = "was killed" if test.is_shared else "was killed by the test"
     return [
-        f"Node {node} was killed by the test." if state == "killed" else f"Node {node} is {state}."
+        f"Node {node} {killed}." if state == "killed" else f"Node {node} is {state}."
         for node, state in (await absent_nodes(hub)).items()
     ]
+
+
+def _earlier_rules(hub: Hub, test: Activity) -> list[str]:
+    rules = [each for each in hub.rules.active() if each.id in test.earlier_rules]
+    return first_of([f"{each.id}: {each.command()}" for each in rules], FEW_MAX)
+
+
+def _last_of(lines: list[str], lines_max: int) -> list[str]:
+    earlier = len(lines) - lines_max
+    return [*lines[earlier:], f"and {earlier} before these"] if earlier > 0 else lines
 
 
 def _errors(hub: Hub, test: Activity, failed: list[Entry]) -> list[str]:
     own = [each for each in failed if (each.ended_s or each.time_s) >= test.began_s]
     return [
-        *titled("Last errors:", _counted(test, own)[-LINES_MAX:]),
+        *titled("Last errors:", _last_of(_counted(test, own), LINES_MAX)),
         *titled("Refused batches:", _events(hub, "batch", test)),
         *titled("Closed connections:", _events(hub, "connection", test)),
         *titled("Refused by the schema registry:", _events(hub, "registry", test)),
@@ -116,14 +137,15 @@ def _earlier_errors(test: Activity, entries: list[Entry]) -> list[str]:
     failed = (e for e in entries if e.api == "CreateTopics" and 0 < e.ended_s < test.began_s)
     real = (e for e in failed if not e.faults and e.errors != ("TOPIC_ALREADY_EXISTS",))
     used = [e for e in real if any(name in test.topics for _, name, _, _ in e.failed_parts)]
-    return _counted(test, used)[-FEW_MAX:]
+    return _last_of(_counted(test, used), FEW_MAX)
 
 
 def _counted(test: Activity, failed: list[Entry]) -> list[str]:
     def describe(entry: Entry) -> list[str]:
-        way = f"from {entry.client_id} to node {entry.node}"
+        way = f"from {client_name(entry)} to node {entry.node}"
+        rules = rules_text(entry, test.earlier_rules)
         return [
-            f"{' '.join([entry.api, *names])} {way}: {error}{rules_text(entry)}"
+            f"{' '.join([entry.api, *names])} {way}: {error}{rules}"
             for error, names in blamed(entry).items()
             if (entry, error) not in test.resolved
         ]
@@ -139,20 +161,13 @@ def _events(hub: Hub, kind: str, test: Activity) -> list[str]:
         for each in events
         if not hub.history.is_resolved(each)
     )
-    lines = [text if count == 1 else f"{count} x {text}" for text, count in counts.items()]
-    earlier = len(lines) - FEW_MAX
-    return [*lines[earlier:], f"and {earlier} before these"] if earlier > 0 else lines
+    if kind == "batch":  # a broker tells of equal refusals only once a minute
+        return _last_of([*counts], FEW_MAX)
+    return _last_of([f"{n} x {text}" if n > 1 else text for text, n in counts.items()], FEW_MAX)
 
 
 def _hints(hub: Hub, test: Activity, check_option: str) -> list[str]:
     lines = []
-    created = [each.topic for each in hub.history.of("topic") if each.time_s >= test.began_s]
-    created = [each for each in created if each not in INTERNAL_TOPICS]
-    if created and not hub.modes.is_strict and hub.modes.chaos is None:
-        lines.append(
-            f"If the test expects {created[-1]} to be missing, set kbroker.strict=true: Kafka "
-            "reports a topic as unknown while it creates it, and kbroker by default does not."
-        )
     if check_option and not hub.modes.check:
         lines.append(f"To have the clients checked for mistakes, run again with {check_option}.")
     if hub.modes.check and test.is_shared:

@@ -32,9 +32,11 @@ class Event(NamedTuple):
     text: str
     topic: str | None = None
     group: str | None = None
+    transactional_id: str | None = None  # whose transaction a timeout has aborted
     has_failed: bool = False  # an operation
     found: int | None = None  # the number of records that an operation has read
     subject: str | None = None  # that the registry has not found
+    rule: int | None = None  # the fault rule that an operation has returned
 
 
 class History:
@@ -81,8 +83,11 @@ class History:
             text += f": fault rule {outcome['id']}"
         # A change precedes its effects, and a wait follows what it has waited for.
         time_s = time.time() if name.startswith("wait.") else began_s
-        about = given.get("topic"), given.get("group")
-        self.add(Event(time_s, "test", text, *about, isinstance(outcome, Exception), found), name)
+        event = Event(time_s, "test", text, given.get("topic"), given.get("group"), found=found)
+        if isinstance(outcome, Exception):
+            self.add(event._replace(has_failed=True), name)
+        else:
+            self.add(event._replace(rule=outcome.get("id")), name)
 
     def of(self, kind_or_operation: str) -> list[Event]:
         return list(self._events.get(kind_or_operation, ()))

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.common.text import count_text
+
 from .errors import ControlError
 
 if TYPE_CHECKING:
@@ -20,6 +22,8 @@ if TYPE_CHECKING:
 
 HEADERS_MAX: Final = 8
 HALF_MAX: Final = 60  # a long field is shown as so many characters of its start and of its end
+# Frameworks put the cause of a dead letter into such headers.
+CAUSE: Final = re.compile("exception|error", re.IGNORECASE)
 BINARY: Final = re.compile(r"[\0-\x08\x0e-\x1f\ufffd]")
 
 
@@ -50,9 +54,20 @@ def record_text(record: Record | ConsumedRecord, decoded: dict[bytes, str]) -> s
             if (number := binary_number(field)) is not None:
                 return f"{number} ({field.hex(' ')})"
             text = field.decode(errors="backslashreplace")
+        if text in ("null", "empty"):
+            return f"{text} ({len(field)} bytes)"
         if len(text) <= 2 * HALF_MAX:
             return text
         return f"{text[:HALF_MAX]}...{text[-HALF_MAX:]} ({len(field)} bytes)"
 
-    headers = (f"header {name}={shown(each)}" for name, each in record.headers[:HEADERS_MAX])
-    return ", ".join([f"key {shown(record.key)}", f"value {shown(record.value)}", *headers])
+    # Of several headers with one name, clients read the last. A retry adds to those it has got.
+    headers = record.headers
+    last = {name: index for index, (name, _) in enumerate(headers)}
+    others = [not CAUSE.search(name) for name, _ in headers]
+    ranked = sorted(range(len(headers)), key=lambda i: (last[headers[i][0]] != i, others[i]))
+    kept = sorted(ranked[:HEADERS_MAX], key=lambda index: (others[index], index))
+    parts = [f"key {shown(record.key)}", f"value {shown(record.value)}"]
+    parts += (f"header {headers[index][0]}={shown(headers[index][1])}" for index in kept)
+    if more := len(headers) - len(kept):
+        parts.append(f"and {count_text(more, 'more header')}")
+    return ", ".join(parts)

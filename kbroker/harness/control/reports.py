@@ -5,6 +5,7 @@ A test's process imports this module, so it must import neither Trio nor the che
 
 from __future__ import annotations
 
+from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, printable
@@ -53,6 +54,27 @@ def seen_text(seen: Mapping[str, int]) -> str:
         f"{seen['records_fetched']} fetched, {count_text(seen['commits'], 'commit')} and "
         f"{count_text(seen['transactions'], 'transaction')}."
     )
+
+
+def findings_text(result: Fields, *, has_counts: bool = True) -> str:
+    """Describe the findings by level, what the checker has seen, and what it did not check.
+
+    Without `has_counts`, what it has seen is left out, unless that is nothing.
+    """
+    from kbroker.harness.check.findings import CheckFinding  # only a value, and rarely needed
+
+    lines, is_idle = [], has_seen_nothing(result["seen"])
+    for level, found in groupby(result["findings"], lambda each: each["level"]):
+        texts = [str(CheckFinding(**each)) for each in found]
+        lines.append(f"kbroker found {count_text(len(texts), level)}:")
+        lines += [f"  {line}" for each in texts for line in each.splitlines()]
+    if not result["findings"] and not is_idle:
+        lines.append("kbroker found no mistakes.")
+    if result["allowed"]:
+        lines.append(f"Not shown: {count_text(result['allowed'], 'allowed finding')}.")
+    if has_counts or is_idle:
+        lines.append(seen_text(result["seen"]))
+    return "\n".join(lines + [f"Not checked: {each}" for each in result["unchecked"]])
 
 
 def incident_text(incident: Fields) -> str:

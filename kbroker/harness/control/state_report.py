@@ -3,25 +3,32 @@
 from __future__ import annotations
 
 import time
-from bisect import bisect_left
-from collections import Counter, defaultdict, deque
+from collections import Counter, defaultdict
+from dataclasses import dataclass, field
 from itertools import chain
 from math import inf
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 from kbroker.client.admin.groups import (
     DESCRIBED_TYPES,
-    SHARE_TYPE,
     WITHOUT_MEMBERS,
     describe_group,
-    lags_without_commit,
     list_groups,
 )
-from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for
+from kbroker.client.records.reading import Isolation
 from kbroker.common.text import count_text
 
 from .activity import leave_reason
 from .calls import Calls
+from .contents import read_topic, wait_for_markers
+from .lag import (
+    COUNTED_MAX,
+    count_records,
+    find_lags,
+    partitions_of_group,
+    partitions_text,
+    total_text,
+)
 from .node import ask_all
 from .record_texts import decode_fields, record_text
 
@@ -33,23 +40,24 @@ if TYPE_CHECKING:
     from kbroker.client.records.reading import ConsumedRecord
 
     from .activity import Activity
+    from .contents import Contents
     from .hub import Hub
 
 LINES_MAX: Final = 20  # of each part
 FEW_MAX: Final = 5  # records or readers of a topic, and events of each kind
-COUNTED_MAX: Final = 10_000  # offsets of a topic; a larger one is not read
 REFETCHES_MIN: Final = 3  # a rebalance alone can make a consumer fetch the same records twice
 SILENCE_MIN_S: Final = 6.0  # longer than Kafka's default heartbeat intervals
 DECODING_S: Final = 1.0
 
 
-class _Partition(NamedTuple):
-    """The offsets of a partition's records, without markers and what compaction has removed."""
+@dataclass(slots=True)
+class _Reader:
+    """The records of a topic that the clients with one id have fetched during the test."""
 
-    stored: list[int]
-    visible: list[int]  # with read_committed
-    stable_offset: int
-    last: deque[ConsumedRecord]
+    offsets: dict[TopicPartition, set[int]] = field(default_factory=lambda: defaultdict(set))
+    is_exact: bool = True  # they have fetched no others
+    isolations: set[Isolation] = field(default_factory=set)
+    starts: Counter[tuple[TopicPartition, int]] = field(default_factory=Counter)
 
 
 def titled(title: str, lines: list[str]) -> list[str]:
@@ -61,8 +69,13 @@ def _listed(names: list[str], names_max: int) -> str:
     return ", ".join(names[:names_max]) + more
 
 
-def _from(offsets: list[int], first: int) -> list[int]:
-    return offsets[bisect_left(offsets, first) :]
+def first_of(lines: list[str], lines_max: int) -> list[str]:
+    more = len(lines) - lines_max
+    return [*lines[:lines_max], f"and {more} more"] if more > 0 else lines
+
+
+def _name(where: TopicPartition) -> str:
+    return f"{where[0]}-{where[1]}"
 
 
 class State:
@@ -71,7 +84,7 @@ class State:
     def __init__(self, hub: Hub, cluster: Cluster, test: Activity, *, is_complete: bool) -> None:
         self._hub, self._cluster, self._test = hub, cluster, test
         self._is_complete = is_complete
-        self._read: dict[str, dict[TopicPartition, _Partition] | str] = {}
+        self._read: dict[str, dict[TopicPartition, Contents] | str] = {}
 
     async def topics(self) -> list[str]:
         await self._cluster.refresh(None)
@@ -91,72 +104,128 @@ class State:
             lines.append(f"and {len(used) - LINES_MAX} more")
         others = [each.name + marks[each.name] for each in topics if each not in used]
         if others:
-            lines.append(f"not used in this test: {_listed(others, LINES_MAX)}")
+            lines.append(f"other topics: {_listed(others, LINES_MAX)}")
         return titled("Topics:", lines)
 
     async def _topic(self, topic: Topic) -> list[str]:
         """Count the records of this test, and show the last ones and who has fetched them."""
-        found, test = await self._contents(topic), self._test
+        found = await self._contents(topic)
         if isinstance(found, str):
             return [found]
         counts, notes = Counter[str](), []
-        records: list[tuple[ConsumedRecord, str]] = []
-        readers: dict[str, set[str]] = defaultdict(set)
+        records: list[tuple[ConsumedRecord, list[str]]] = []
+        readers: dict[str, _Reader] = defaultdict(_Reader)
         for where, part in found.items():
-            is_split = test.is_shared and self._is_complete
-            first = test.first_offsets.get(where, 2**63) if is_split else 0
-            own, fetched = _from(part.stored, first), test.fetches[where]
-            visible, earlier = set(part.visible), part.stored[: len(part.stored) - len(own)]
+            first, stable = self._first_own_offset(where), part.stable_offset
+            own = part.between(range(first, part.end_offset))
             states = {
-                at: "" if at in visible else "aborted" if at < part.stable_offset else "held back"
+                at: "aborted" if at in part.aborted else "held back"
                 for at in own
+                if at in part.aborted or at >= stable
             }
-            counts.update([*states.values(), *["own"] * len(own), *["earlier"] * len(earlier)])
-            is_unfetched = self._is_complete and not fetched and where in test.first_offsets
-            unfetched = "not fetched by any client" * is_unfetched
-            if not topic.name.startswith("_") and not topic.name.endswith("-changelog"):  # stores
-                records += (
-                    (e, states[e.offset] or unfetched) for e in part.last if e.offset >= first
-                )
-            if own and own[-1] >= part.stable_offset:
-                notes.append(
-                    f"an open transaction holds back {topic.name}-{where[1]} from offset "
-                    f"{part.stable_offset} on, for consumers with read_committed"
-                )
-                if write := test.writes.get((where, part.stable_offset)):
-                    name = write.body["transactional_id"]
-                    notes[-1] += f"; {name} wrote that offset {self._ago(write.time_s)}"
-            for client, fetches in fetched.items():
-                about = readers[client]
-                if any(states.values()):
-                    about.add(f"with {fetches.isolation.name.lower()}")
-                for (_, offset), times in fetches.offsets.items():
-                    if _from(earlier, offset):
-                        about.add("including records from before this test")
-                    if times >= REFETCHES_MIN:
-                        about.add(f"{times} times from offset {offset} of {topic.name}-{where[1]}")
+            counts.update(states.values(), own=len(own), earlier=len(part.stored) - len(own))
+            unfetched = self._note_fetches(where, part, readers)
+            for each in (each for each in part.last if each.offset >= first):
+                marks = [states[each.offset]] if each.offset in states else []
+                if names := [c for c, e in readers.items() if each.offset in e.offsets[where]]:
+                    marks.append(f"fetched by {_listed(names, FEW_MAX)}")
+                elif each.offset in unfetched and not marks:
+                    marks.append("not fetched by any client")
+                records.append((each, marks))
+            notes += self._notes(where, part)
         text = count_text(counts["own"], "record") + " in this test" * bool(counts["earlier"])
         text += "".join(f", {counts[e]} {e}" for e in ("aborted", "held back") if counts[e])
         text += f", and {counts['earlier']} from before it" * bool(counts["earlier"])
+        is_store = topic.name.startswith("_") or topic.name.endswith("-changelog")
+        shown = [] if is_store else await self._records(records, counts["own"])
+        has_hidden = any(e.aborted or e.stable_offset < e.end_offset for e in found.values())
+        fetchers = [
+            self._reader_text(client, each, has_hidden=has_hidden)
+            for client, each in readers.items()
+            if any(each.offsets.values())
+        ]
+        return [text, *first_of(notes, FEW_MAX), *shown, *first_of(fetchers, FEW_MAX)]
+
+    def _first_own_offset(self, where: TopicPartition) -> int:
+        # The journal lacks the writes to topics such as _schemas and __consumer_offsets.
+        is_known = self._is_complete and not where[0].startswith("_")
+        return self._test.first_own_offset(where) if is_known else 0
+
+    def _note_fetches(
+        self, where: TopicPartition, part: Contents, readers: dict[str, _Reader]
+    ) -> set[int]:
+        """Add a partition's fetches to `readers`. Return the test's offsets that none returned."""
+        test, stable = self._test, part.stable_offset
+        is_known = self._is_complete and test.has_all_fetches
+        first = test.first_offsets.get(where, part.end_offset) if is_known else part.end_offset
+        unfetched = set(part.between(range(first, part.end_offset)))
+        starts = Counter((e.client_id, e.connection_id, e.offset) for e in test.fetches[where])
+        # A consumer that retries a record repeats the same fetch thousands of times.
+        for fetch in dict.fromkeys(each._replace(time_s=0) for each in test.fetches[where]):
+            reader, (certain, possible) = readers[fetch.client_id], part.returned(fetch)
+            offsets = part.between(certain)
+            if fetch.isolation is not Isolation.READ_UNCOMMITTED:  # then the client drops these
+                offsets = [at for at in offsets if at not in part.aborted and at < stable]
+            reader.offsets[where].update(offsets)
+            unfetched.difference_update(part.between(possible))
+            is_sure = fetch.isolation is not None or offsets == part.between(certain)
+            reader.is_exact &= is_known and is_sure and certain == possible
+            if fetch.isolation is not None:
+                reader.isolations.add(fetch.isolation)
+            if fetch.offset is not None:
+                times = starts[fetch.client_id, fetch.connection_id, fetch.offset]
+                reader.starts |= Counter({(where, fetch.offset): times})
+        return unfetched
+
+    def _reader_text(self, client: str, reader: _Reader, *, has_hidden: bool) -> str:
+        count = sum(map(len, reader.offsets.values()))
+        limit = "" if reader.is_exact else "at least "
+        about = [f"{client} fetched {limit}{count_text(count, 'record')}"]
+        firsts = {where: self._first_own_offset(where) for where in reader.offsets}
+        if earlier := sum(at < firsts[w] for w, each in reader.offsets.items() for at in each):
+            about.append(f"{limit}{earlier} of them from before this test")
+        if has_hidden and reader.isolations:
+            about.append(f"with {' and '.join(e.name.lower() for e in sorted(reader.isolations))}")
+        repeats = [
+            f"{times} times from offset {offset} of {_name(where)}"
+            for (where, offset), times in reader.starts.most_common()
+            if times >= REFETCHES_MIN
+        ]
+        return ", ".join([*about, *first_of(repeats, FEW_MAX)])
+
+    async def _records(
+        self, records: list[tuple[ConsumedRecord, list[str]]], count: int
+    ) -> list[str]:
         records = sorted(records, key=lambda each: each[0].timestamp_ms)[-FEW_MAX:]
         decoded = await decode_fields(self._hub, [each for each, _ in records], DECODING_S)
-        shown = [
-            f"{e.topic}-{e.partition} at {e.offset}{state and f' ({state})'}: "
-            + record_text(e, decoded)
-            for e, state in records
-        ]
-        fetchers = [
-            ", ".join([f"fetched by {client}", *sorted(about)[:FEW_MAX]])
-            for client, about in readers.items()
-        ]
-        return [text, *notes[:FEW_MAX], *shown, *fetchers[-FEW_MAX:]]
+        lines = [f"{count - len(records)} not shown"] * (count > len(records))
+        for each, marks in records:
+            about = f" ({', '.join(marks)})" if marks else ""
+            place = f"{each.topic}-{each.partition} at {each.offset}"
+            lines.append(f"{place}{about}: {record_text(each, decoded)}")
+        return lines
 
-    async def _contents(self, topic: Topic) -> dict[TopicPartition, _Partition] | str:
-        """Read a topic once. Return a text instead if it is too large or lacks a leader."""
+    def _notes(self, where: TopicPartition, part: Contents) -> Iterator[str]:
+        if self._test.first_offsets.get(where, part.start_offset) < part.start_offset:
+            yield f"{_name(where)} is deleted below offset {part.start_offset}"
+        if (stable := part.stable_offset) < part.end_offset:
+            text = (
+                f"an open transaction holds back {_name(where)} from offset {stable} on, for "
+                "consumers with read_committed"
+            )
+            write = self._test.writes.get((where, stable))
+            if write and (name := write.body["transactional_id"]):
+                text += f"; {name} wrote that offset {self._ago(write.time_s)}"
+            yield text
+
+    async def _contents(self, topic: Topic) -> dict[TopicPartition, Contents] | str:
         if topic.name not in self._read:
-            away = {-1, *self._hub.nodes} - {each.id for each in await self._hub.running()}
-            self._read[topic.name] = await _read(self._cluster, topic, away)
+            self._read[topic.name] = await read_topic(self._cluster, topic, await self._away())
         return self._read[topic.name]
+
+    async def _away(self) -> set[int]:
+        """Return the ids that the leader of a partition without a running leader can have."""
+        return {-1, *self._hub.nodes} - {each.id for each in await self._hub.running()}
 
     async def groups(self) -> list[str]:
         test, cluster = self._test, self._cluster
@@ -183,9 +252,9 @@ class State:
         lines = []
         for group in used:
             lines.append(f"Group {self._heading(group, gone)}, {await self._lag(group)}")
-            lines += (f"  {each}" for each in self._members(group, gone))
+            lines += (f"  {e}" for e in first_of([*self._members(group, gone)], LINES_MAX))
         others = [
-            f"{self._heading(e, gone)}, for {_listed(e.all_topics, FEW_MAX) or 'no topic'}"
+            self._heading(e, gone) + f", for {_listed(e.all_topics, FEW_MAX)}" * bool(e.all_topics)
             for e in idle
         ]
         if more := len(listed) - len(used) - len(idle):
@@ -201,20 +270,22 @@ class State:
         leave = self._test.leaves.get(group.group_id)
         if leave and (not group.members or leave.time_s >= self._test.began_s):
             reason = leave_reason(leave.body)
-            return f"{text} (one left {self._ago(leave.time_s)}{reason and f': {reason}'})"
+            return f"{text} (a member left {self._ago(leave.time_s)}{reason and f': {reason}'})"
         return text
 
     def _members(self, group: GroupDescription, gone: set[str]) -> Iterator[str]:
-        for member in group.members[:LINES_MAX]:
-            assigned = ", ".join(f"{topic}-{index}" for topic, index in member.partitions)
+        # A classic group does not tell what its members own while it rebalances.
+        nothing = "no partitions" if group.state == "Stable" else "rebalancing"
+        for member in group.members:
+            assigned = ", ".join(map(_name, member.partitions))
             absence = self._absence(member, gone)
-            yield f"{member.client_id}: {assigned or 'no partitions'}{absence and f' ({absence})'}"
+            yield f"{member.client_id}: {assigned or nothing}{absence and f' ({absence})'}"
 
     def _absence(self, member: GroupMember, gone: set[str]) -> str:
         test, now_s = self._test, time.time()
         heard_s = test.heard_s.get(member.member_id, now_s)
         # Heartbeats are seconds apart, so a record of this test may have ended the member.
-        has_fetched = any(member.client_id in each for each in test.fetches.values())
+        has_fetched = any(e.client_id == member.client_id for e in chain(*test.fetches.values()))
         ago = self._ago(heard_s, is_of_test=has_fetched)
         last = f"; the coordinator last heard from it {ago}" if heard_s < now_s else ""
         if member.member_id in gone:
@@ -227,58 +298,36 @@ class State:
 
     async def _lag(self, group: GroupDescription) -> str:
         """Count the records that a group has yet to commit, and those that it has skipped."""
-        test, counts = self._test, Counter[str]()
-        skips = {e.where: e for e in test.skips.values() if e.group == group.group_id}
-        committed = [each for each in group.partitions if each.committed is not None]
-        for each in (*committed, *await lags_without_commit(self._cluster, group)):
-            where, lag = (each.topic, each.partition), each.lag or 0
-            topic, skip = self._cluster.topics.get(each.topic), skips.get(where)
-            found = "" if topic is None or group.type == SHARE_TYPE else await self._contents(topic)
+        cluster, away = self._cluster, await self._away()
+        partitions = await partitions_of_group(cluster, group)
+        if not partitions:
+            return "no committed offsets"
+        led = [e for e in partitions if cluster.has_leader(*e) and cluster.leader(*e) not in away]
+        await wait_for_markers(cluster, led)
+        lags = await find_lags(cluster, group, led)
+        for each in lags:
+            each.test_offset = self._first_own_offset(each.where)
+        await count_records(cluster, lags, COUNTED_MAX)
+        text = f"lag {total_text(lags)}{partitions_text(lags)}"
+        if unknown := len(partitions) - len(led):
+            where = count_text(unknown, "partition")
+            text = f"{text}, and " * bool(led) + f"an unknown lag in {where} without a leader"
+        return text + await self._skipped(group, led)
+
+    async def _skipped(self, group: GroupDescription, partitions: list[TopicPartition]) -> str:
+        counts = Counter[str]()
+        for where in partitions if self._is_complete else ():
+            skip = self._test.skip_of(group.group_id, where)
+            if skip is None or skip.lookup.time_s < self._test.began_s:
+                continue
+            found = await self._contents(self._cluster.topics[where[0]])
             if not isinstance(found, str) and where in found:
-                visible, start = found[where].visible, skip.offset if skip else 0
-                lag = len(_from(visible, start if each.committed is None else each.committed))
-                if skip and skip.lookup.time_s >= test.began_s:
-                    # To skip what earlier tests have left is the purpose of latest.
-                    first = test.first_offsets.get(where, start) if test.is_shared else 0
-                    counts["skipped"] += len(_from(visible, first)) - len(_from(visible, start))
-                    counts["earlier"] += len(visible) - len(_from(visible, first))
-            counts["without" if each.committed is None else "lag"] += lag
-        text = f"lag {counts['lag']}" if committed else "no committed offsets"
-        if unknown := sum(each.lag is None for each in committed):
-            text += f" (unknown for {count_text(unknown, 'partition')})"
-        if counts["without"]:
-            text += f", and {count_text(counts['without'], 'record')} without a commit"
-        if skipped := counts["skipped"]:
-            text += f"; it skipped {count_text(skipped, 'record')} by starting at the latest offset"
-        elif counts["earlier"]:
-            text += "; it started at the latest offset, after the records from before this test"
-        return text
-
-
-async def _read(
-    cluster: Cluster, topic: Topic, away: set[int]
-) -> dict[TopicPartition, _Partition] | str:
-    if leaderless := sum(each.leader in away for each in topic.partitions):
-        return f"{count_text(leaderless, 'partition')} without a running leader"
-    partitions = [(topic.name, each.index) for each in topic.partitions]
-    starts = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
-    # The ends come first, so that no later transaction can make a record seem to be held back.
-    ends = await offsets_for(cluster, dict.fromkeys(partitions, END))
-    stable = await offsets_for(cluster, dict.fromkeys(partitions, END), Isolation.READ_COMMITTED)
-    if (offsets := sum(ends.values()) - sum(starts.values())) > COUNTED_MAX:
-        return f"up to {offsets} records"
-    found = {where: _Partition([], [], stable[where], deque(maxlen=FEW_MAX)) for where in starts}
-    committed = {where: min(end, stable[where]) for where, end in ends.items()}
-    for isolation, until in zip(Isolation, (ends, committed), strict=True):
-        reader = Reader(cluster, starts, isolation, BEGINNING)
-        while unread := {where: at for where, at in reader.positions.items() if at < until[where]}:
-            reader.positions = unread
-            for each in chain.from_iterable(await reader.read(0.1)):
-                if each.offset >= until[where := (topic.name, each.partition)]:
-                    continue
-                if isolation is Isolation.READ_COMMITTED:
-                    found[where].visible.append(each.offset)
-                else:
-                    found[where].stored.append(each.offset)
-                    found[where].last.append(each)
-    return found
+                # To skip what earlier tests have left is the purpose of latest.
+                first, part = self._first_own_offset(where), found[where]
+                skipped = (e for e in part.between(range(skip.offset)) if e not in part.aborted)
+                counts.update("own" if each >= first else "earlier" for each in skipped)
+        if own := counts["own"]:
+            records = count_text(own, "record") + " of this test" * bool(counts["earlier"])
+            return f"; it skipped {records} by starting at the latest offset"
+        earlier = "; it started at the latest offset, after the records from before this test"
+        return earlier * bool(counts["earlier"])

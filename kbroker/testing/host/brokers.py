@@ -170,7 +170,10 @@ class Brokers:
         kafka, _, log, ready_s = self._find(broker)
         reporter = reporter_of(kafka._remote)
         lines = failures_of(kafka._remote).splitlines()
-        lines += reporter.lines(failed_test, began_s := (began_ms or 0) / 1000)
+        draft = reporter.draft(failed_test, began_s := (began_ms or 0) / 1000)
+        if draft.is_left_out and not lines:
+            return {"text": ""}
+        lines += draft.published()
         lines += filter(None, (each.preview() for each in verdicts(kafka._remote)))
         with self.logs.into(log):
             pass_on_logs(kafka._remote.address)

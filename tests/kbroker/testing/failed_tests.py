@@ -5,9 +5,13 @@ import re
 import time
 import zipfile
 
+from kbroker.compat.kit import waiting
 from kbroker.harness.control.kept import archive
 from kbroker.system.current_run import RUN
 from kbroker.testing.report import sections
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
+from kbroker.wire.messages.offset_fetch import OffsetFetchRequest
+from tests.kbroker.harness.control.clients import ask
 
 SMALL = {"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
 EMPTY = archive.Manifest("a/../b::c[\n]", 0, "", False, [])
@@ -23,10 +27,18 @@ def begin_test(monkeypatch):
     monkeypatch.setattr(RUN, "test_began_s", time.time())
 
 
+def load_coordinator(kafka):
+    """Wait as a client does, which leaves errors in the journal that it has resolved."""
+    waiting.until(lambda: not ask(kafka, FindCoordinatorRequest(key="g"), 3).error_code)
+    waiting.until(lambda: not ask(kafka, OffsetFetchRequest(group_id="g", topics=[]), 7).error_code)
+
+
 def counts(lines):
     """Return the lines about topics and groups without what only the journal knows, sorted."""
     kept = (e for e in lines[lines.index("Topics:") + 1 :] if e.startswith(("  ", "Group ")))
-    return sorted(re.sub(r" \(one left .*?\)", "", e) for e in kept if not e.startswith("    "))
+    return sorted(
+        re.sub(r" \(a member left .*?\)", "", e) for e in kept if not e.startswith("    ")
+    )
 
 
 def edited(directory, **changes):

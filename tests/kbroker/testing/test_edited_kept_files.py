@@ -97,7 +97,7 @@ def test_the_unchanged_file_shows_what_its_test_reported(tmp_path):
     assert counts(look_at(ORIGINAL, tmp_path)) == [
         "  _schemas: 2 records",
         "  orders: 4 records, 1 aborted",
-        "Group billing: Empty, 0 members, lag 1, and 1 record without a commit",
+        "Group billing: Empty, 0 members, lag 2: 1 in orders-0 (no commit), 1 in orders-1",
     ]
 
 

@@ -105,7 +105,7 @@ def test_the_report_names_the_records_of_partitions_without_a_commit(kafka):
     kafka.produce("orders", [{"value": "a", "partition": each} for each in (0, 1, 1)])
     with closing(Consumer(kafka.client_settings() | {"group.id": "g"})) as consumer:
         consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
-    assert report(kafka)[-2].endswith("lag 0, and 2 records without a commit")
+    assert report(kafka)[-2].endswith("lag 2: 2 in orders-1 (no commit)")
 
 
 @pytest.mark.kafka(topics=["orders"], secure=True)

@@ -1,6 +1,7 @@
 """The report is about the failed test, also if earlier tests have used its broker."""
 
 import json
+import socket
 from contextlib import closing
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
@@ -8,14 +9,14 @@ from urllib.request import Request, urlopen
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from kbroker.compat.kit import waiting
+from kbroker.compat.kit import frames, request_for, waiting
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.harness.control import journal, state_report
 from kbroker.testing import broker
+from kbroker.testing.report import sections
 from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
-from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsPartition,
@@ -31,21 +32,26 @@ from kbroker.wire.messages.offset_commit import (
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from kbroker.wire.messages.sync_group import SyncGroupRequest
-from tests.kbroker.harness.control.clients import Clients, ask, send
+from tests.kbroker.harness.control.clients import Clients, ask, missing, send
 from tests.kbroker.testing.inner import Session
 
-from .failed_tests import SMALL, begin_test, report
+from .failed_tests import SMALL, begin_test, load_coordinator, report
 
 pytestmark = pytest.mark.kafka(topics=["t:1", "other:1"], settings=SMALL)
 ABORTED = {"transaction": "abort", "records": ["x", "y", "z"]}
 SHARING = """
-import pytest
+import contextlib, freezegun, pytest, time_machine
 from kbroker.testing import broker
 
 @pytest.fixture(scope="session")
 def shared():
     with broker(["t:1"]) as kafka:
         yield kafka
+
+@pytest.fixture(scope="module", autouse=True)
+def clock():
+    with {clock}:
+        yield
 
 def test_first(shared):
     shared.produce("t", ["a", "b"])
@@ -54,12 +60,6 @@ def test_second(shared):
     shared.produce("t", ["c"])
     assert False
 """
-
-
-def load_coordinator(kafka):
-    """Wait as a client does, which leaves errors in the journal that it has resolved."""
-    waiting.until(lambda: not ask(kafka, FindCoordinatorRequest(key="g"), 3).error_code)
-    waiting.until(lambda: not ask(kafka, OffsetFetchRequest(group_id="g", topics=[]), 7).error_code)
 
 
 def commit(kafka, group, offset):
@@ -112,10 +112,10 @@ def test_the_last_of_many_tests_gets_its_own_records_group_and_errors(kafka, mon
     assert report(kafka) == [
         "Topics:",
         "  t: 1 record in this test, and 4 from before it",
-        "    t-0 at 5: key null, value new",
-        "    fetched by kbroker, including records from before this test",
-        "  not used in this test: other",
-        "Group own: Empty, 0 members, lag 1",
+        "    t-0 at 5 (fetched by kbroker): key null, value new",
+        "    kbroker fetched 5 records, 4 of them from before this test, with read_uncommitted",
+        "  other topics: other",
+        "Group own: Empty, 0 members, lag 1: 1 in t-0",
         "Other groups:",
         "  24 not listed",
         "To have the clients checked for mistakes, run again with KBROKER_TEST_CHECK=true.",
@@ -159,10 +159,10 @@ def test_a_consumer_that_is_still_busy_with_an_earlier_test_is_only_listed(kafka
         assert consumer.poll(TIMEOUT_S).value() == b"old"
         consumer.commit(offsets=[TopicPartition("other", 0, 7)], asynchronous=False)
         assert line(kafka, "Group busy")  # until the test writes, nothing tells what it is about
-        assert line(kafka, "fetched by").endswith("including records from before this test")
+        assert line(kafka, "rdkafka fetched").endswith("1 of them from before this test")
         kafka.produce("t", ["new"])
         lines = report(kafka)
-    assert lines[3:5] == ["  not used in this test: other", "Other groups:"]
+    assert lines[3:5] == ["  other topics: other", "Other groups:"]
     assert lines[5].startswith("  busy: Stable, 1 member")
 
 
@@ -176,10 +176,10 @@ def test_a_member_that_has_left_during_the_test_is_named_also_after_its_return(k
         consumer.unsubscribe()
         waiting.until(lambda: not consumer.poll(0.01) and kafka.requests(api="LeaveGroup"))
         kafka.wait.group("g", members=0)
-        assert line(kafka, "Group g").startswith("Group g: Empty, 0 members (one left ")
+        assert line(kafka, "Group g").startswith("Group g: Empty, 0 members (a member left ")
         consumer.subscribe(["t"])
         waiting.until(lambda: consumer.poll(0.01) or consumer.assignment())
-        assert line(kafka, "Group g").startswith("Group g: Stable, 1 member (one left ")
+        assert line(kafka, "Group g").startswith("Group g: Stable, 1 member (a member left ")
         begin_test(monkeypatch)
         assert line(kafka, "g: ") == "g: Stable, 1 member, for t"
 
@@ -267,7 +267,8 @@ def test_a_consumer_that_starts_at_latest_has_skipped_the_records_of_this_test(k
         consumer.subscribe(["t"])
         waiting.until(lambda: consumer.poll(0.01) or kafka.requests(api="Fetch"))
         assert line(kafka, "Group g").endswith(
-            "no committed offsets; it skipped 2 records by starting at the latest offset"
+            "lag 3: 3 in t-0 (no commit, 1 from before this test); it skipped 2 records of this "
+            "test by starting at the latest offset"
         )
 
 
@@ -292,15 +293,115 @@ def test_a_consumer_that_retries_a_record_is_named(kafka):
             assert consumer.poll(TIMEOUT_S).value() == b"bad"
             consumer.seek(TopicPartition("t", 0, 0))
         assert consumer.poll(TIMEOUT_S).value() == b"bad"
-    assert line(kafka, "fetched by") == "fetched by rdkafka, 3 times from offset 0 of t-0"
+    assert line(kafka, "rdkafka") == "rdkafka fetched 1 record, 3 times from offset 0 of t-0"
 
 
-def test_strict_mode_is_named_only_if_a_topic_was_created_in_this_test(kafka, monkeypatch):
+def test_a_topic_that_was_created_automatically_brings_no_advice(kafka):
     look_up(kafka, "new", creates=True)
-    assert "expects new to be missing, set kbroker.strict=true" in line(kafka, "If the test")
-    begin_test(monkeypatch)
-    commit(kafka, "g", 0)
     assert "strict" not in "".join(report(kafka))
+
+
+def test_the_wait_and_the_report_name_the_same_lag_that_an_earlier_test_left(kafka, monkeypatch):
+    kafka.produce("other", [{"transaction": "commit", "records": ["left"]}])
+    with Clients(kafka) as clients:
+        consumer = clients.enter_context(
+            closing(Consumer(clients.consumer_config("g", enable_auto_commit=False)))
+        )
+        consumer.subscribe(["t", "other"])
+        assert consumer.poll(TIMEOUT_S).value() == b"left"
+        begin_test(monkeypatch)
+        kafka.produce("t", ["new"])
+        consumer.commit(consumer.poll(TIMEOUT_S), asynchronous=False)
+        reason, text = missing(kafka.wait.group, "g", lag=0), line(kafka, "Group g")
+    assert reason == "g has a lag of 1, more than 0: 1 in other-0 (no commit)."
+    assert text.endswith("lag 1: 1 in other-0 (no commit, 1 from before this test)")
+
+
+def test_a_lag_that_is_too_large_to_count_is_a_limit(monkeypatch):
+    monkeypatch.setattr(state_report, "COUNTED_MAX", -1)
+    with broker(["t:1"], settings=SMALL, in_process=True) as kafka:
+        kafka.produce("t", [ABORTED, "a"])
+        commit(kafka, "g", 0)
+        assert line(kafka, "Group g").endswith("lag up to 5: up to 5 in t-0")
+
+
+def test_only_the_record_that_a_paused_listener_has_fetched_is_marked_so(kafka):
+    kafka.produce("t", ["read"])
+    fetch(kafka, 0)
+    kafka.produce("t", ["unread"])
+    assert report(kafka)[2:5] == [
+        "    t-0 at 0 (fetched by kbroker): key null, value read",
+        "    t-0 at 1 (not fetched by any client): key null, value unread",
+        "    kbroker fetched 1 record",
+    ]
+
+
+def test_the_fetch_that_a_closed_consumer_has_left_behind_gets_no_record(kafka):
+    request = request_for.fetch("t", 0, min_bytes=1, max_wait_ms=TIMEOUT_S * 1000)
+    with socket.create_connection((kafka.host, kafka.port)) as client:
+        client.sendall(frames.sized(frames.request_frame(request, 12, 1, "closed")))
+        waiting.until(lambda: kafka.requests(api="Fetch"))
+    kafka.produce("t", ["a"])
+    waiting.until(lambda: kafka.requests(api="Fetch")[0].outcome != "pending")
+    assert line(kafka, "t-0 at 0").startswith("t-0 at 0 (not fetched by any client)")
+
+
+def test_a_write_without_a_response_makes_no_earlier_record_one_of_this_test(kafka, monkeypatch):
+    kafka.produce("t", ["old"])
+    fetch(kafka, 0)
+    begin_test(monkeypatch)
+    with Clients(kafka) as clients:
+        send(clients.producer(acks=0), "t", b"new")
+        kafka.wait.offset("t", 2)
+    assert line(kafka, "t: ") == "t: 2 records"
+    assert "not fetched" not in "".join(report(kafka))
+
+
+def test_the_records_of_a_restored_snapshot_are_not_called_unfetched(kafka):
+    kafka.produce("t", ["old"])
+    fetch(kafka, 0)
+    kafka.restore(kafka.snapshot())
+    kafka.produce("t", ["new"])
+    assert line(kafka, "t-0 at 0") == "t-0 at 0: key null, value old"
+    assert line(kafka, "t-0 at 1").startswith("t-0 at 1 (not fetched by any client)")
+
+
+def test_a_dead_letter_shows_its_exception_and_counts_the_headers_that_are_left_out(kafka):
+    headers = [(f"h{number}", b"x") for number in range(10)] + [("dlt-exception", b"Boom")]
+    with Clients(kafka) as clients:
+        send(clients.producer(), "t", b"null", headers=headers)
+    text = line(kafka, "t-0 at 0")
+    assert "value null (4 bytes), header dlt-exception=Boom, header h0=x" in text
+    assert text.endswith("header h6=x, and 3 more headers")
+
+
+def test_a_fault_rule_that_an_earlier_test_has_left_is_called_so(kafka, monkeypatch):
+    kafka.faults.add(api="Produce", topic="t", error="INVALID_RECORD")
+    begin_test(monkeypatch)
+    kafka.faults.add(api="Produce", topic="other", error="INVALID_RECORD")
+    for topic in ("t", "other"):
+        write(kafka, batch(b"a"), topic)
+    assert line(kafka, "1 x Produce t").endswith("(fault rule 1, from before this test)")
+    assert line(kafka, "1 x Produce other").endswith("(fault rule 2)")
+    lines = report(kafka)
+    at = lines.index("Fault rules from before this test that are still active:")
+    assert lines[at + 1 : at + 3] == [
+        "  1: faults add --api Produce --topic t --error INVALID_RECORD",
+        "Topics:",
+    ]
+
+
+def test_only_the_brokers_that_a_test_has_used_report_and_keep_a_file(tmp_path, monkeypatch):
+    monkeypatch.setenv("KBROKER_TEST_KEEP_DIR", str(tmp_path))
+    with broker(["t:1"]) as idle, broker(["t:1"]) as used, Clients(idle) as clients:
+        clients.consume("listener", "t")
+        idle.wait.reading("listener")
+        begin_test(monkeypatch)
+        write(used, batch(b"a"))
+        assert [title for title, _ in sections("test_it")] == [f"Kafka at {used.bootstrap}"]
+        assert len(list(tmp_path.iterdir())) == 1
+        begin_test(monkeypatch)  # one that reaches no broker
+        assert len(list(sections("test_it"))) == 2
 
 
 @pytest.mark.kafka(check=True, settings={"kbroker.strict": True})
@@ -312,5 +413,14 @@ def test_the_report_does_not_recommend_what_is_on(kafka, monkeypatch):
 
 
 @pytest.mark.slow
-def test_pytest_tells_the_report_when_the_test_began(tmp_path):
-    assert "t: 1 record in this test, and 2 from before it" in Session(tmp_path, SHARING).run()
+@pytest.mark.parametrize(
+    "clock",
+    [
+        "contextlib.nullcontext()",
+        "freezegun.freeze_time('2071-01-14')",
+        "time_machine.travel('2071-01-14')",
+    ],
+)
+def test_pytest_tells_the_report_when_the_test_began_whatever_its_clock_says(tmp_path, clock):
+    output = Session(tmp_path, SHARING.format(clock=clock)).run()
+    assert "t: 1 record in this test, and 2 from before it" in output

@@ -145,9 +145,26 @@ def test_transactions_with_different_outcomes_are_not_folded(fail, monkeypatch):
         del producer, successor, commit, abort
     writes = [(e.offset, e.text.split("(")[1].split(")")[0]) for e in rows if e.kind == "write"]
     assert writes[:3] == [(0, "committed"), (2, "aborted"), (4, "committed")]
-    assert writes[3:] == [(8, "no end seen"), (10, "committed")]
+    assert writes[3:] == [(8, "aborted, because a new producer took its id"), (10, "committed")]
     ends = [(each.text.split()[0], each.times) for each in rows if each.kind == "commit"]
     assert ends == [("committed", 1), ("aborted", 1), ("committed", 2), ("committed", 1)]
+
+
+def test_a_transaction_that_has_timed_out_is_aborted_and_an_open_one_has_no_end(fail):
+    with broker(["t:1"], settings=SMALL) as kafka:
+        producers = [Producer(kafka.client_settings() | {"transactional.id": e}) for e in "xy"]
+        for each in producers:
+            kafka.expire.transactions()
+            each.init_transactions(TIMEOUT_S)
+            each.begin_transaction()
+            each.produce("t", b"a")
+            assert each.flush(TIMEOUT_S) == 0
+        _, rows = fail(kafka)
+        del producers, each
+    assert [(e.text.split("(")[1].split(")")[0], e.samples) for e in rows if e.kind == "write"] == [
+        ("aborted by its timeout", ["0 (aborted): key null, value a"]),
+        ("no end seen", ["2: key null, value a"]),
+    ]
 
 
 def test_the_timeline_marks_the_start_of_the_test_and_drops_earlier_rows_first(

@@ -15,7 +15,7 @@ from kbroker.wire.errors import ErrorCode, RequestError
 from .responses import note_response
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable
+    from collections.abc import Awaitable, Callable
 
     from kbroker.harness.control.journal import Entry
     from kbroker.harness.control.targets import TopicName
@@ -72,16 +72,22 @@ class DelayedOutcome(DelayedOperation[Any]):
     deadline, until the broker resumes.
     """
 
-    __slots__ = ("_entry", "_inner", "_pause", "_response", "_topic_name")
+    __slots__ = ("_entry", "_inner", "_is_connected", "_pause", "_response", "_topic_name")
 
     def __init__(
-        self, inner: DelayedOperation[Any], entry: Entry, pause: Pause, topic_name: TopicName
+        self,
+        inner: DelayedOperation[Any],
+        entry: Entry,
+        pause: Pause,
+        topic_name: TopicName,
+        is_connected: Callable[[], bool],
     ) -> None:
         super().__init__(inner.deadline_s)
         self.is_due = inner.is_due
         self._inner: DelayedOperation[Any] | None = inner  # None once it has responded or left
         self._entry = entry
         self._pause = pause
+        self._is_connected = is_connected
         self._topic_name = topic_name
         self._response = None
         inner.on_change = self._follow
@@ -111,6 +117,9 @@ class DelayedOutcome(DelayedOperation[Any]):
 
     def on_complete(self) -> Any:
         note_response(self._entry, self._response, self._topic_name)
+        # A consumer that closes leaves its last Fetch behind, and gets nothing of the response.
+        if self._entry.results and self._entry.api == "Fetch" and not self._is_connected():
+            self._entry.results = ()
         return self._response
 
     def stop_watching(self) -> None:

@@ -117,7 +117,8 @@ class Tap:
             if type(result) is CoroutineType:
                 return self._wait_and_note(result, entry, topic_name)
             if isinstance(result, DelayedOperation):
-                return DelayedOutcome(result, entry, self.pause, topic_name)
+                is_connected = partial(self._network.is_connected, ctx.connection)
+                return DelayedOutcome(result, entry, self.pause, topic_name, is_connected)
             note_response(entry, result, topic_name)
             return result
 

@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING
 from kbroker.storage.errors import StorageError
 from kbroker.storage.file_names import LOG
 from kbroker.storage.record import any_format
-from kbroker.storage.record.batch import MAGIC
+from kbroker.storage.record.batch import MAGIC, ControlType, control_type
+
+from .story import NUMBER_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -27,6 +29,7 @@ class Logs:
         """Take the files of an archive, in which all replicas of a partition are equal."""
         self._segments: dict[str, dict[str, bytes]] = defaultdict(dict)
         self._batches: dict[str, list[Batch]] = {}
+        self._aborted: dict[str, set[int]] = {}  # the last offsets of such batches
         for path, content in files.items():
             if content and path.endswith(LOG):
                 *_, partition, name = path.split("/")
@@ -61,6 +64,24 @@ class Logs:
                 if not header.is_control:
                     records = any_format.records(batch, header)
                     yield from (each for each in records if offset <= each.offset < end)
+
+    def is_aborted(self, partition: str, offset: int) -> bool:
+        """Return whether the record at this offset is one of an aborted transaction."""
+        if partition not in self._aborted:
+            self._aborted[partition] = set(self._find_aborted(partition))
+        batches = self._between(partition, offset, offset + 1)
+        return any(each.last_offset in self._aborted[partition] for _, each, _ in batches)
+
+    def _find_aborted(self, partition: str) -> Iterator[int]:
+        unfinished: dict[int, list[int]] = defaultdict(list)  # by producer id
+        with suppress(StorageError):
+            for _, header, batch in self._between(partition, 0, NUMBER_MAX):
+                if header.is_control:
+                    ended = unfinished.pop(header.producer_id, [])
+                    types = (control_type(each.key) for each in any_format.records(batch, header))
+                    yield from ended if ControlType.ABORT in types else ()
+                elif header.is_transactional:
+                    unfinished[header.producer_id].append(header.last_offset)
 
     def _between(self, partition: str, offset: int, end: int) -> Iterator[Batch]:
         if partition not in self._batches:

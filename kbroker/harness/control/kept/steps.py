@@ -13,14 +13,16 @@ from kbroker.common.security.principal import ANONYMOUS
 from kbroker.harness.control.acknowledgements import VERBS
 from kbroker.harness.control.activity import (
     READ_ONLY,
+    UNCERTAIN,
     blamed,
+    client_name,
     leave_reason,
     partitions,
     rules_text,
     served,
     subscription,
 )
-from kbroker.harness.control.history import brief
+from kbroker.harness.control.history import Event, brief
 from kbroker.harness.control.journal import EMBEDDED_BYTES_MAX
 
 if TYPE_CHECKING:
@@ -42,7 +44,8 @@ _WITHOUT_RESPONSE: Final = {
     "no_response": "got no response",
     "disconnected": "lost its connection",
 }
-_UNCERTAIN: Final = ("disconnected", "REQUEST_TIMED_OUT", "NOT_ENOUGH_REPLICAS_AFTER_APPEND")
+# A coordinator may have stored its decision before it responded with one of these.
+_INTERRUPTIONS: Final = {"REQUEST_TIMED_OUT", "NOT_COORDINATOR", "COORDINATOR_NOT_AVAILABLE"}
 _POSITIONS: Final = {BEGINNING: "the earliest offset", END: "the latest offset"}
 
 
@@ -67,7 +70,13 @@ class Action(Enum):
 class Outcome(Enum):
     COMMITTED = "committed"
     ABORTED = "aborted"
+    TIMED_OUT = "aborted by its timeout"
+    FENCED = "aborted, because a new producer took its id"
+    RESTARTED = "aborted, because its producer asked for a new epoch"
     UNKNOWN = "no end seen"
+
+
+_BY_PRODUCER: Final = (Outcome.COMMITTED, Outcome.ABORTED)
 
 
 @dataclass(slots=True)
@@ -108,20 +117,13 @@ class Requests:
     """Turns entries, in the order of their arrival, into steps."""
 
     def __init__(
-        self,
-        entries: list[Entry],
-        test: Activity,
-        logs: Logs,
-        deleted_s: dict[str, float],
-        *,
-        is_complete: bool,
+        self, entries: list[Entry], test: Activity, logs: Logs, *, is_complete: bool
     ) -> None:
-        """Take also when each deleted topic was last deleted, and if no entry is missing."""
-        self._outcomes, self._resolved = _outcomes(entries), test.resolved
+        """`is_complete` says that no entry is missing."""
+        self._test, self._outcomes = test, _outcomes(entries, test.aborts)
         self._skips = {(each.lookup, each.where) for each in test.skips.values() if each.offset}
         self._first_fetch = "began to fetch" if is_complete else "was fetching"
         self._logs = logs
-        self._deleted_s = deleted_s
         self._connections: dict[str | None, dict[tuple[int, str], int]] = defaultdict(dict)
         # By connection and partition: a fetch session repeats only the offsets that have changed.
         self._positions: dict[tuple[str, str | None, int], int] = {}
@@ -129,16 +131,17 @@ class Requests:
 
     def steps(self, entry: Entry) -> Iterator[Step]:
         name = entry.body.get("transactional_id")
-        for step in (*self._effects(entry), *_errors(entry, self._resolved)):
+        for step in (*self._effects(entry), *_errors(entry, self._test.resolved)):
             # Clients often share their id, and only their connections tell them apart.
             numbers = self._connections[entry.client_id]
             number = numbers.setdefault((entry.node, entry.connection_id), len(numbers) + 1)
             user = "" if str(entry.principal) == str(ANONYMOUS) else f" as {entry.principal}"
-            step.who = f"{entry.client_id or 'a client'} #{number}{user}"
+            step.who = f"{client_name(entry)} #{number}{user}"
             if step.action in (Action.WRITE, Action.COMMIT) and entry in self._outcomes:
                 step.outcome = self._outcomes[entry]
                 step.text += f" with the transactional id {name} ({step.outcome.value})"
-            step.text += rules_text(entry)
+            is_own = (entry.ended_s or entry.time_s) >= self._test.began_s
+            step.text += rules_text(entry, self._test.earlier_rules if is_own else ())
             step.values = step.values, name, entry.faults
             step.first_s = step.last_s = step.first_s or entry.ended_s or entry.time_s
             yield step
@@ -215,7 +218,7 @@ class Requests:
             yield step
 
     def _was_deleted_after(self, entry: Entry, topic: str | None) -> bool:
-        return self._deleted_s.get(topic or "", 0) >= (entry.ended_s or entry.time_s)
+        return self._test.deleted_s.get(topic or "", 0) >= (entry.ended_s or entry.time_s)
 
     def _measure(self, step: Step, entry: Entry, offset: int, end: int, size_bytes: int) -> bool:
         """Give a step the offsets and the number of its records. Return False if they are gone."""
@@ -230,19 +233,42 @@ class Requests:
         return False
 
 
-def _outcomes(entries: list[Entry]) -> dict[Entry, Outcome]:
-    """Return how the producer has ended the transaction of each write and commit."""
+def _outcomes(entries: list[Entry], timeouts: list[Event]) -> dict[Entry, Outcome]:
+    """Return how the transaction of each write and commit has ended: by the first end after it."""
     found: dict[Entry, Outcome] = {}
     next_ends: dict[str, Outcome] = {}
-    for entry in reversed(entries):
-        if not (name := entry.body.get("transactional_id")):
-            continue
-        if entry.api == "InitProducerId":  # it follows an abort by a timeout or another producer
-            next_ends.pop(name, None)
-        elif entry.api == "EndTxn" and (entry.was_carried_out or not entry.has_failed):
-            next_ends[name] = Outcome.COMMITTED if entry.body["committed"] else Outcome.ABORTED
-        found[entry] = next_ends.get(name, Outcome.UNKNOWN)
+    happened: list[Entry | Event] = [*entries, *timeouts]
+    for each in reversed(sorted(happened, key=lambda each: each.time_s)):
+        if isinstance(each, Event):
+            next_ends[each.transactional_id or ""] = Outcome.TIMED_OUT
+        elif name := each.body.get("transactional_id"):
+            if (end := _end_by(each)) is not None:
+                next_ends[name] = end
+            elif _may_have_ended(each) and next_ends.get(name) not in _BY_PRODUCER:
+                next_ends.pop(name, None)
+            found[each] = next_ends.get(name, Outcome.UNKNOWN)
     return found
+
+
+def _may_have_ended(entry: Entry) -> bool:
+    is_uncertain = entry.outcome != "done" or not _INTERRUPTIONS.isdisjoint(entry.errors)
+    return entry.api == "EndTxn" and is_uncertain and not entry.faults
+
+
+def _end_by(entry: Entry) -> Outcome | None:
+    """Return the end that a request gives an open transaction, or None if it leaves that open."""
+    if entry.api not in ("EndTxn", "InitProducerId"):
+        return None
+    body, is_served = entry.body, entry.outcome == "done" and not entry.errors
+    # The coordinator has the new producer wait while it aborts the transaction of the old one.
+    is_aborting = entry.api == "InitProducerId" and entry.errors == ("CONCURRENT_TRANSACTIONS",)
+    if not (is_served or entry.was_carried_out or (is_aborting and not entry.faults)):
+        return None
+    if entry.api == "EndTxn":
+        return Outcome.COMMITTED if body["committed"] else Outcome.ABORTED
+    if body.get("keep_prepared_txn"):
+        return None
+    return Outcome.FENCED if body.get("producer_id", -1) < 0 else Outcome.RESTARTED
 
 
 def _errors(entry: Entry, resolved: set[tuple[Entry, str]]) -> Iterator[Step]:
@@ -256,7 +282,7 @@ def _errors(entry: Entry, resolved: set[tuple[Entry, str]]) -> Iterator[Step]:
         result = _WITHOUT_RESPONSE.get(error, f"failed with {error}{message}")
         if entry.was_carried_out:
             result = f"was carried out, but then {result}"
-        elif entry.api == "Produce" and error in _UNCERTAIN and not entry.faults:
+        elif entry.api == "Produce" and error in UNCERTAIN and not entry.faults:
             result += "; its records may be stored"
         is_missing = error in ("UNKNOWN_TOPIC_OR_PARTITION", "INVALID_TOPIC_EXCEPTION")
         topic = next((each for each in names if each in topics and not is_missing), None)

@@ -65,7 +65,7 @@ def _checked_row(row: Row) -> Row:
         _text(row.who),
         _text(row.text, TEXT_MAX),
         _number(row.times),
-        list(map(_text, _list(row.samples, SAMPLES_MAX))),
+        [_text(each, TEXT_MAX) for each in _list(row.samples, SAMPLES_MAX)],
         None if row.topic is None else _text(row.topic),
         None if row.partition is None else _number(row.partition),
         None if row.offset is None else _number(row.offset),

@@ -61,10 +61,9 @@ class Timeline:
 
     async def _story(self, files: Files) -> Story:
         history, logs, warnings = self._hub.history, Logs(files), list(self._warnings)
-        recreated = [each for each in history.of("recreate_topic") if not each.has_failed]
         test = await activity_of(self._entries, history, self._began_s)
         events = [_step_of(each, is_resolved=history.is_resolved(each)) for each in history.all()]
-        before, steps = await trio.to_thread.run_sync(self._steps, test, logs, events, recreated)
+        before, steps = await trio.to_thread.run_sync(self._steps, test, logs, events)
         if not self._entries and not warnings:
             warnings.append("The brokers served no request of a client.")
         if history.has_dropped:
@@ -80,24 +79,16 @@ class Timeline:
         sampled = [each for records in samples for each in records]
         decoded = await decode_fields(self._hub, sampled, PATIENCE_S)
         rows = [
-            _row(step, steps[0].first_s, [_record_text(each, step, decoded) for each in records])
+            _row(step, steps[0].first_s, [_record_text(e, step, decoded, logs) for e in records])
             for step, records in zip(steps, samples, strict=True)
         ]
         return checked_story(Story(rows, warnings, list(self._absent.items()), len(before)))
 
     def _steps(
-        self, test: Activity, logs: Logs, events: list[Step], recreated: list[Event]
+        self, test: Activity, logs: Logs, events: list[Step]
     ) -> tuple[list[Step], list[Step]]:
         """Return the folded steps before the test, and those since its start."""
-        deleted = [(each.time_s, each.topic or "") for each in recreated]
-        for entry in self._entries:
-            if entry.api == "DeleteTopics":
-                spared = {name for _, name, _, _ in entry.failed_parts}
-                deleted += (
-                    (entry.time_s, each) for each in entry.named("topic") if each not in spared
-                )
-        deleted_s = {topic: time_s for time_s, topic in sorted(deleted)}
-        requests = Requests(self._entries, test, logs, deleted_s, is_complete=not self._warnings)
+        requests = Requests(self._entries, test, logs, is_complete=not self._warnings)
         steps = [step for entry in self._entries for step in requests.steps(entry)]
         steps = sorted([*steps, *events], key=lambda each: each.first_s)
         started: dict[str, TopicArgument] = {}
@@ -198,10 +189,11 @@ def _samples(steps: list[Step], start: int, logs: Logs) -> list[list[Record]]:
     return samples
 
 
-def _record_text(record: Record, step: Step, decoded: dict[bytes, str]) -> str:
+def _record_text(record: Record, step: Step, decoded: dict[bytes, str], logs: Logs) -> str:
     is_unusual = abs(record.timestamp / 1000 - step.first_s) > USUAL_AGE_S
     timestamp = f"timestamp {record.timestamp}, " if is_unusual else ""
-    return f"{record.offset}: {timestamp}{record_text(record, decoded)}"
+    mark = " (aborted)" * logs.is_aborted(f"{step.topic}-{step.partition}", record.offset)
+    return f"{record.offset}{mark}: {timestamp}{record_text(record, decoded)}"
 
 
 def _row(step: Step, zero_s: float, samples: list[str]) -> Row:
@@ -218,6 +210,8 @@ def _row(step: Step, zero_s: float, samples: list[str]) -> Row:
         text += (
             f": {count_text(step.records, 'record')}{' the last time' if step.times > 1 else ''}"
         )
+    if len(samples) == SAMPLES_MAX < (step.records or 0):
+        samples[-1] = f"and {(step.records or 0) - SAMPLES_MAX + 1} more"
     if len(commits) > COMMITS_MAX:
         commits[COMMITS_MAX // 2 : -COMMITS_MAX // 2] = ["..."]
     if commits:

@@ -1,14 +1,12 @@
 """Lists the mistakes of clients that the checker has found."""
 
 from dataclasses import asdict
-from itertools import groupby
 from typing import TYPE_CHECKING, Annotated
 
-from kbroker.common.text import count_text
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.reports import account_text, has_seen_nothing, seen_text
+from kbroker.harness.control.reports import account_text, findings_text, has_seen_nothing, seen_text
 from kbroker.harness.control.signatures import About
 
 if TYPE_CHECKING:
@@ -49,15 +47,6 @@ async def find(
 
 
 def report_text(outcome: "CheckOutcome") -> str:
-    """Describe the findings by level, what the checker has seen, and what it did not check."""
-    lines, seen = [], asdict(outcome.seen)
-    for level, found in groupby(outcome.findings, lambda each: each.level):
-        texts = [str(each) for each in found]
-        lines.append(f"kbroker found {count_text(len(texts), level)}:")
-        lines += [f"  {line}" for each in texts for line in each.splitlines()]
-    if not outcome.findings and not has_seen_nothing(seen):
-        lines.append("kbroker found no mistakes.")
-    if outcome.allowed:
-        lines.append(f"Not shown: {count_text(outcome.allowed, 'allowed finding')}.")
-    lines.append(seen_text(seen))
-    return "\n".join(lines + [f"Not checked: {each}" for each in outcome.unchecked])
+    findings = [asdict(each) for each in outcome.findings]
+    found = {"findings": findings, "allowed": outcome.allowed, "unchecked": outcome.unchecked}
+    return findings_text(found | {"seen": asdict(outcome.seen)})

@@ -1,8 +1,10 @@
 """Waits until a consumer group has its members, is ready to read, or has caught up."""
 
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Annotated
+
+import trio
 
 from kbroker.client.admin.groups import (
     DESCRIBED_TYPES,
@@ -15,20 +17,34 @@ from kbroker.client.admin.groups import (
     list_groups,
 )
 from kbroker.client.cluster import Cluster, Topic, TopicPartition
-from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.common.patterns import Pattern
 from kbroker.common.text import count_text
+from kbroker.harness.control.activity import activity_of
 from kbroker.harness.control.agent.readers import Reading
 from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.errors import WaitTimeout
 from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.lag import (
+    COUNTED_MAX,
+    Lag,
+    count_records,
+    find_lags,
+    partitions_of_group,
+    partitions_text,
+    total_text,
+)
 from kbroker.harness.control.node import ask_all
 from kbroker.harness.control.signatures import About
+from kbroker.harness.control.targets import Filter
 
 from .parameters import Group, Seconds
-from .records import partitions_of, why_undecided
+from .records import why_undecided
+from .requests import find_entries
 from .waits import TIMEOUT_S, Source, wait_for
 
 CLASSIC_REBALANCING = ("PreparingRebalance", "CompletingRebalance")
+COUNTING_S = 0.5  # before its timeout, a wait reads on to have an exact lag for its message
+HINT_S = 3.0
 
 
 async def for_group(
@@ -44,18 +60,31 @@ async def for_group(
     need not be stable or have members.
     """
     needs_stable = members or (members is None and lag is None)
+    counting_s = trio.current_time() + timeout - COUNTING_S
+    lags: list[Lag] = []  # if they were the reason of the last check
 
     async def missing(cluster: Cluster) -> str | None:
+        nonlocal lags
         found = await _describe(cluster, group)
         if found is None:
+            lags = []
             return None if members == 0 and lag is None else f"there is no group {group}"
-        return (
-            _why_other_count(found, members)
-            or (await _why_unstable(hub, cluster, found) if needs_stable else None)
-            or (None if lag is None else await _lag_beyond(hub, cluster, found, lag))
+        reason = _why_other_count(found, members) or (
+            await _why_unstable(hub, cluster, found) if needs_stable else None
         )
+        if reason or lag is None:
+            lags = []
+            return reason
+        enough = max(lag, COUNTED_MAX) if trio.current_time() >= counting_s else lag
+        reason, lags = await _lag_beyond(cluster, found, lag, enough)
+        return reason
 
-    await wait_for(hub, missing, timeout)
+    try:
+        await wait_for(hub, missing, timeout)
+    except WaitTimeout as error:
+        if hint := await _why_skipped(hub, group, lags):
+            raise WaitTimeout(f"{error} {hint}") from None
+        raise
 
 
 async def for_reading(
@@ -236,78 +265,49 @@ async def _readings(hub: Hub, topics: list[str]) -> list[Reading]:
 
 
 async def _lag_beyond(
-    hub: Source, cluster: Cluster, group: GroupDescription, lag: int
-) -> str | None:
-    """Return why the group is more than `lag` records behind, or None if it is not.
+    cluster: Cluster, group: GroupDescription, lag: int, enough: int
+) -> tuple[str | None, list[Lag]]:
+    """Return why the group is more than `lag` records behind, or None, and its lags.
 
-    The lag covers all partitions of the topics that the group reads or has offsets for.
+    Those that it returns are of the partitions that a consumer owns and has no commit for.
     """
-    topics = dict.fromkeys(each.topic for each in group.partitions)
-    if not topics:
-        return f"{group.group_id} has neither assigned partitions nor committed offsets"
-    partitions = [each for name in topics for each in await partitions_of(cluster, name, None)]
-    positions = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
-    for each in group.partitions:
-        where = (each.topic, each.partition)
-        positions[where] = max(positions[where], each.committed or 0)
+    name = group.group_id
+    if not group.partitions:
+        return f"{name} has neither assigned partitions nor committed offsets", []
+    partitions = await partitions_of_group(cluster, group)
     if reason := await why_undecided(cluster, partitions):
-        return reason
-    ends = await offsets_for(cluster, dict.fromkeys(partitions, END), Isolation.READ_COMMITTED)
-    if group.type == SHARE_TYPE:
-        lags = {where: max(ends[where] - at, 0) for where, at in positions.items()}
-        for each in group.partitions:
-            if each.lag is not None and (each.end or 0) > positions[each.topic, each.partition]:
-                lags[each.topic, each.partition] = each.lag
-        total = sum(lags.values())
-        return None if total <= lag else f"{group.group_id} has a lag of {total}, more than {lag}"
-    behind = {where: at for where, at in positions.items() if at < ends[where]}
-    offsets_behind = sum(ends[where] - at for where, at in behind.items())
-    if offsets_behind <= lag or not await _has_more_than(Reader(cluster, behind), lag):
-        return None
-    cause = await _why_skipped(hub, group, behind)
-    return f"{group.group_id} has a lag of {offsets_behind}, more than {lag}{cause}"
+        return reason, []
+    lags = await find_lags(cluster, group, partitions)
+    if sum(each.records_max for each in lags) > lag:
+        await count_records(cluster, lags, enough)
+    if sum(each.records_max for each in lags) <= lag:
+        return None, []
+    owned = set() if group.type == SHARE_TYPE else _owned(group)
+    return (
+        f"{name} has a lag of {total_text(lags)}, more than {lag}{partitions_text(lags)}",
+        [each for each in lags if each.records_max and not each.has_commit and each.where in owned],
+    )
 
 
-async def _why_skipped(
-    hub: Source, group: GroupDescription, behind: Mapping[TopicPartition, int]
-) -> str:
+async def _why_skipped(hub: Source, group: str, uncommitted: list[Lag]) -> str:
     """Return a hint for the user if auto.offset.reset=latest may explain a group's lag, or ""."""
-    committed = {(p.topic, p.partition) for p in group.partitions if p.committed is not None}
-    owners = {
-        where: member.client_id
-        for member in group.members
-        for where in member.partitions
-        if where in behind and where not in committed
-    }
-    if not owners:
+    if not uncommitted:
         return ""
     if not isinstance(hub, Hub):
-        topic, index = min(owners)
+        topic, index = uncommitted[0].where
         return (
-            f". Nothing is committed for {topic}-{index}: with auto.offset.reset=latest, a "
-            "consumer skips the records that were written before it had its position"
+            f"Nothing is committed for {topic}-{index}: with auto.offset.reset=latest, a "
+            "consumer skips the records that were written before it had its position."
         )
-    for each in await _readings(hub, sorted({topic for topic, _ in owners})):
-        where = (each.topic, each.partition)
-        if owners.get(where) == each.client_id and each.first_offset > behind[where]:
-            return (
-                f". Its consumer began to read {each.topic}-{each.partition} at offset "
-                f"{each.first_offset} and skipped the records before, as auto.offset.reset=latest "
-                "does. Call wait.reading before you produce, or use earliest"
-            )
+    with trio.move_on_after(HINT_S):
+        entries, _ = await find_entries(hub, Filter())
+        activity = await activity_of(entries, hub.history, 0)
+        for each in uncommitted:
+            skip, (topic, index) = activity.skip_of(group, each.where), each.where
+            if skip is not None and skip.offset > each.start_offset:
+                return (
+                    f"Its consumer began to read {topic}-{index} at offset {skip.offset} and "
+                    "skipped the records before, as auto.offset.reset=latest does. Call "
+                    "wait.reading before you produce, or use earliest."
+                )
     return ""
-
-
-async def _has_more_than(reader: Reader, count: int) -> bool:
-    """Return True if more than `count` records are left to read.
-
-    Offsets cannot tell, because markers and aborted records have offsets that nobody commits.
-    """
-    before = None
-    while before != reader.positions:
-        before = dict(reader.positions)
-        for batch in await reader.read(0):
-            count -= len(batch)
-            if count < 0:
-                return True
-    return False

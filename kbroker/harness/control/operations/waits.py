@@ -127,7 +127,12 @@ async def for_offset(
             offsets = await _positions(cluster, group)
         reached = sum(offsets.get(each, 0) for each in partitions)
         who = where if group is None else f"{group} on {where}"
-        return None if reached >= offset else f"{who} is at offset {reached} of {offset}"
+        if reached >= offset:
+            return None
+        if offsets.keys().isdisjoint(partitions):
+            return f"{group} has no committed offset for {where}"
+        text = f"{who} is at offset {reached} of {offset}"
+        return text + f", as the sum of {len(partitions)} partitions" * (len(partitions) > 1)
 
     await wait_for(hub, missing, timeout)
 

@@ -33,9 +33,12 @@ def test_a_wait_that_times_out_reports_the_unmet_condition(kafka, clients):
     wait.offset("t", 2, timeout=0)
     assert missing(wait.group, "billing", members=2) == "billing has 1 of 2 members."
     assert "too many members" in missing(wait.group, "billing", members=0)
-    assert missing(wait.group, "billing", lag=1) == "billing has a lag of 2, more than 1."
+    assert (
+        missing(wait.group, "billing", lag=1)
+        == "billing has a lag of 2, more than 1: 2 in t-1 (no commit)."
+    )
     assert missing(wait.offset, "t", 1, partition=0) == "t-0 is at offset 0 of 1."
-    assert missing(wait.offset, "t", 1, group="billing") == "billing on t is at offset 0 of 1."
+    assert missing(wait.offset, "t", 1, group="billing") == "billing has no committed offset for t."
 
 
 def test_waiting_for_zero_lag_ignores_transaction_markers_and_aborted_records(kafka, clients):

@@ -226,6 +226,14 @@ def test_errors_of_operations_keep_their_kind(host, start):
         host.call(broker, "freeze", node=1)
 
 
+def test_a_broker_has_no_report_if_the_failed_test_has_used_only_another(host, start):
+    idle, used = (start(topics=["t"], settings={"zookeeper.connect": "z:1"}) for _ in range(2))
+    failed = {"failed_test": "test_it", "began_ms": int(time.time() * 1000)}
+    host.call(used["broker"], "records", topic="t")
+    assert host.ask("report", broker=idle["broker"], **failed) == {"text": ""}
+    assert "t: 0 records" in host.ask("report", broker=used["broker"], **failed)["text"]
+
+
 def test_the_report_has_the_errors_and_the_log_of_only_its_broker(host, start):
     quiet = start(topics=["q"])
     started = start(topics=["t"], settings={"zookeeper.connect": "z:1"})
