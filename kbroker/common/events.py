@@ -11,11 +11,17 @@ if TYPE_CHECKING:
 Kind = Literal["connection", "batch", "registry", "retention", "timeout", "topic", "test"]
 
 # A broker's tasks inherit it, so each of the brokers in one process has its own.
-LISTENER: Final[ContextVar[Callable[[Kind, str, str | None, str | None], None] | None]] = (
-    ContextVar("event_listener", default=None)
-)
+LISTENER: Final[
+    ContextVar[Callable[[Kind, str, str | None, str | None, str | None], None] | None]
+] = ContextVar("event_listener", default=None)
 
 
-def note_event(kind: Kind, text: str, topic: str | None = None, group: str | None = None) -> None:
+def note_event(
+    kind: Kind,
+    text: str,
+    topic: str | None = None,
+    group: str | None = None,
+    transactional_id: str | None = None,
+) -> None:
     if (listener := LISTENER.get()) is not None:
-        listener(kind, text, topic, group)
+        listener(kind, text, topic, group, transactional_id)

@@ -30,7 +30,7 @@ _PROMPTS: Final = ("UNKNOWN_TOPIC_OR_PARTITION", "TOPIC_ALREADY_EXISTS", "REBALA
 _RETRIABLE: Final = frozenset(each.name for each in ErrorCode if each.retriable)
 # After these, the records of a Produce may be stored.
 UNCERTAIN: Final = ("disconnected", "REQUEST_TIMED_OUT", "NOT_ENOUGH_REPLICAS_AFTER_APPEND")
-_NO_OFFSET: Final = 2**63  # above all others
+NO_OFFSET: Final = 2**63  # above all others
 
 
 class Skip(NamedTuple):
@@ -108,12 +108,6 @@ class Activity:
         if not self.first_offsets:  # then nothing tells the test's consumers from the others
             self._use(inf, [topic for topic, _ in self.fetches])
             self.own_groups = {g for g, time_s in self.changed_s.items() if time_s >= self.began_s}
-
-    def first_own_offset(self, where: Partition) -> int:
-        """Return the offset below which all records are from before the test, as far as known."""
-        if not self.is_shared or where[0] in self.undated:
-            return 0
-        return self.first_offsets.get(where, _NO_OFFSET)
 
     def skip_of(self, group: str, where: Partition) -> Skip | None:
         """Return the group's start at the latest offset, unless it may have read what is before.
@@ -193,7 +187,7 @@ class Activity:
         is_uncertain = is_unanswered or (has_failed_late and not entry.faults)
         if entry.time_s >= self.began_s and (is_uncertain or len(entry.results) == ITEMS_MAX):
             for topic, index, _ in partitions(entry, body["topic_data"], "partition_data"):
-                self._write(entry.time_s, (topic, index), _NO_OFFSET if self.is_shared else 0)
+                self._write(entry.time_s, (topic, index), NO_OFFSET if self.is_shared else 0)
                 self.undated.add(topic)
 
     def _look_up(self, entry: Entry, body: Fields) -> None:

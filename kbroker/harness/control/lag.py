@@ -82,6 +82,8 @@ async def count_records(cluster: Cluster, lags: Sequence[Lag], enough: int) -> N
             if batch.header.last_offset < lag.unread.stop:
                 lag.records += (count := _count(batch))
                 lag.earlier += count if batch.header.last_offset < lag.test_offset else 0
+                if lag.records > enough:
+                    break
         for where, position in reader.positions.items():
             by_place[where].unread = range(position, by_place[where].unread.stop)
         if reader.positions == before:  # compaction has left nothing before the end

@@ -18,7 +18,7 @@ from kbroker.client.admin.groups import (
 from kbroker.client.records.reading import Isolation
 from kbroker.common.text import count_text
 
-from .activity import leave_reason
+from .activity import NO_OFFSET, leave_reason
 from .calls import Calls
 from .contents import read_topic, wait_for_markers
 from .lag import (
@@ -134,6 +134,7 @@ class State:
                 records.append((each, marks))
             notes += self._notes(where, part)
         text = count_text(counts["own"], "record") + " in this test" * bool(counts["earlier"])
+        text += " in all" * (self._test.is_shared and not self._is_dated(topic.name))
         text += "".join(f", {counts[e]} {e}" for e in ("aborted", "held back") if counts[e])
         text += f", and {counts['earlier']} from before it" * bool(counts["earlier"])
         is_store = topic.name.startswith("_") or topic.name.endswith("-changelog")
@@ -146,10 +147,14 @@ class State:
         ]
         return [text, *first_of(notes, FEW_MAX), *shown, *first_of(fetchers, FEW_MAX)]
 
-    def _first_own_offset(self, where: TopicPartition) -> int:
+    def _is_dated(self, topic: str) -> bool:
+        """Return whether this test's records in a topic can be told from earlier ones."""
         # The journal lacks the writes to topics such as _schemas and __consumer_offsets.
-        is_known = self._is_complete and not where[0].startswith("_")
-        return self._test.first_own_offset(where) if is_known else 0
+        return self._is_complete and topic not in self._test.undated and not topic.startswith("_")
+
+    def _first_own_offset(self, where: TopicPartition) -> int:
+        is_split = self._test.is_shared and self._is_dated(where[0])
+        return self._test.first_offsets.get(where, NO_OFFSET) if is_split else 0
 
     def _note_fetches(
         self, where: TopicPartition, part: Contents, readers: dict[str, _Reader]

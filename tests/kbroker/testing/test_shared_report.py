@@ -144,7 +144,7 @@ def test_nothing_is_called_unfetched_or_earlier_if_the_journal_lacks_requests(mo
         for offset in (0, 2):
             fetch(kafka, offset)
         text = "\n".join(report(kafka))
-    assert "  t: 2 records\n" in text
+    assert "  t: 2 records in all\n" in text
     assert "not fetched" not in text
     assert "The journal has dropped older requests" in text
 
@@ -336,6 +336,16 @@ def test_only_the_record_that_a_paused_listener_has_fetched_is_marked_so(kafka):
     ]
 
 
+@pytest.mark.kafka(topics=["t:1:cleanup.policy=compact"], settings=SMALL)
+def test_a_log_that_compaction_has_shrunk_makes_no_further_record_fetched(kafka):
+    first = batch(b"x" * 500)
+    for each in (first, batch(b"unread")):
+        write(kafka, each)
+    ask(kafka, request_for.fetch("t", 0, partition_max_bytes=len(first)), 12)
+    kafka.compact("t")
+    assert line(kafka, "t-0 at") == "t-0 at 1: key k, value unread"
+
+
 def test_the_fetch_that_a_closed_consumer_has_left_behind_gets_no_record(kafka):
     request = request_for.fetch("t", 0, min_bytes=1, max_wait_ms=TIMEOUT_S * 1000)
     with socket.create_connection((kafka.host, kafka.port)) as client:
@@ -353,7 +363,7 @@ def test_a_write_without_a_response_makes_no_earlier_record_one_of_this_test(kaf
     with Clients(kafka) as clients:
         send(clients.producer(acks=0), "t", b"new")
         kafka.wait.offset("t", 2)
-    assert line(kafka, "t: ") == "t: 2 records"
+    assert line(kafka, "t: ") == "t: 2 records in all"
     assert "not fetched" not in "".join(report(kafka))
 
 

@@ -357,7 +357,8 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         try:
             await self._decide_with_id(transactional_id, None, decide)
             log.info("the transaction of %r has timed out and is aborted", transactional_id)
-            note_event("timeout", f"the transaction of {transactional_id} timed out and is aborted")
+            text = f"the transaction of {transactional_id} timed out and is aborted"
+            note_event("timeout", text, transactional_id=transactional_id)
         except RequestError as error:
             log.debug("the transaction of %r is not aborted: %s", transactional_id, error)
 

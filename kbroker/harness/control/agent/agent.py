@@ -286,11 +286,9 @@ class Agent(Calls):
         finally:
             LISTENER.reset(token)
 
-    def _note_event(
-        self, kind: Kind, text: str, topic: str | None = None, group: str | None = None
-    ) -> None:
+    def _note_event(self, kind: Kind, text: str, *about: str | None) -> None:
         if not text.endswith(CLOSED_BY_RULE):  # the journal has that, with the request
-            self._notify(HubCalls.event, event=(time.time(), kind, text, topic, group))
+            self._notify(HubCalls.event, event=(time.time(), kind, text, *about))
 
     def _note_auto_creation(self, topic_id: bytes, name: str) -> None:
         self._notify(HubCalls.auto_created, topic_id=topic_id)

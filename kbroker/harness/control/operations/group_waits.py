@@ -44,6 +44,7 @@ from .waits import TIMEOUT_S, Source, wait_for
 
 CLASSIC_REBALANCING = ("PreparingRebalance", "CompletingRebalance")
 COUNTING_S = 0.5  # before its timeout, a wait reads on to have an exact lag for its message
+COUNTED_MIN = 100  # records, which each earlier check may count
 HINT_S = 3.0
 
 
@@ -75,7 +76,7 @@ async def for_group(
         if reason or lag is None:
             lags = []
             return reason
-        enough = max(lag, COUNTED_MAX) if trio.current_time() >= counting_s else lag
+        enough = max(lag, COUNTED_MAX if trio.current_time() >= counting_s else COUNTED_MIN)
         reason, lags = await _lag_beyond(cluster, found, lag, enough)
         return reason
 
