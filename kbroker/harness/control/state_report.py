@@ -57,7 +57,8 @@ class _Reader:
     offsets: dict[TopicPartition, set[int]] = field(default_factory=lambda: defaultdict(set))
     is_exact: bool = True  # they have fetched no others
     isolations: set[Isolation] = field(default_factory=set)
-    starts: Counter[tuple[TopicPartition, int]] = field(default_factory=Counter)
+    # How often they have fetched from each offset that one of their connections keeps repeating.
+    repeats: Counter[tuple[TopicPartition, int]] = field(default_factory=Counter)
 
 
 def titled(title: str, lines: list[str]) -> list[str]:
@@ -165,6 +166,7 @@ class State:
         first = test.first_offsets.get(where, part.end_offset) if is_known else part.end_offset
         unfetched = set(part.between(range(first, part.end_offset)))
         starts = Counter((e.client_id, e.connection_id, e.offset) for e in test.fetches[where])
+        totals = Counter((e.client_id, e.offset) for e in test.fetches[where])
         # A consumer that retries a record repeats the same fetch thousands of times.
         for fetch in dict.fromkeys(each._replace(time_s=0) for each in test.fetches[where]):
             reader, (certain, possible) = readers[fetch.client_id], part.returned(fetch)
@@ -177,9 +179,9 @@ class State:
             reader.is_exact &= is_known and is_sure and certain == possible
             if fetch.isolation is not None:
                 reader.isolations.add(fetch.isolation)
-            if fetch.offset is not None:
-                times = starts[fetch.client_id, fetch.connection_id, fetch.offset]
-                reader.starts |= Counter({(where, fetch.offset): times})
+            times = starts[fetch.client_id, fetch.connection_id, fetch.offset]
+            if fetch.offset is not None and times >= REFETCHES_MIN:
+                reader.repeats[where, fetch.offset] = totals[fetch.client_id, fetch.offset]
         return unfetched
 
     def _reader_text(self, client: str, reader: _Reader, *, has_hidden: bool) -> str:
@@ -191,10 +193,10 @@ class State:
             about.append(f"{limit}{earlier} of them from before this test")
         if has_hidden and reader.isolations:
             about.append(f"with {' and '.join(e.name.lower() for e in sorted(reader.isolations))}")
+        at_least = "" if self._is_complete else "at least "
         repeats = [
-            f"{times} times from offset {offset} of {_name(where)}"
-            for (where, offset), times in reader.starts.most_common()
-            if times >= REFETCHES_MIN
+            f"{at_least}{times} times from offset {offset} of {_name(where)}"
+            for (where, offset), times in reader.repeats.most_common()
         ]
         return ", ".join([*about, *first_of(repeats, FEW_MAX)])
 

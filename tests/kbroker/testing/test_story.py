@@ -205,6 +205,18 @@ def test_fetches_claim_no_markers_no_deleted_records_and_no_dropped_start(fail, 
     ]
 
 
+def test_a_fetch_has_no_end_if_compaction_has_shrunk_its_batches(fail):
+    with broker(["t:1:cleanup.policy=compact"], settings=SMALL) as kafka:
+        first = batch(b"x" * 500)
+        for each in (first, batch(b"unread")):
+            ask(kafka, request_for.produce("t", each), 12)
+        ask(kafka, request_for.fetch("t", 0, partition_max_bytes=len(first)), 12)
+        kafka.compact("t")
+        _, rows = fail(kafka)
+    (text,) = (each.text for each in rows if each.text.startswith("fetched"))
+    assert text == "fetched from t-0 at offset 0 (the log has gaps there, as after compaction)"
+
+
 def test_a_write_to_a_deleted_topic_is_not_shown_with_the_records_of_a_new_one(fail):
     with broker(["t:1"], settings=SMALL, in_process=True) as kafka:
         ask(kafka, request_for.produce("t", batch(b"old")), 12)

@@ -52,6 +52,17 @@ class Logs:
             count += 0 if header.is_control else min(stored, reached - offset)
         return reached, count
 
+    def is_changed(self, partition: str, offset: int, end: int, size_bytes: int) -> bool:
+        """Return True if compaction may have shrunk the batches that had so many bytes."""
+        has_gap = False
+        for first, header, _ in self._between(partition, offset, end):
+            if size_bytes <= 0:
+                break
+            is_whole = header.magic != MAGIC or header.record_count == header.last_offset_delta + 1
+            has_gap |= first > offset or not is_whole
+            offset, size_bytes = header.last_offset + 1, size_bytes - header.size_bytes
+        return has_gap and size_bytes != 0
+
     def after_markers(self, partition: str, offset: int) -> int:
         """Return the first offset from `offset` on that is not a transaction marker."""
         while any(each.is_control for _, each, _ in self._between(partition, offset, offset + 1)):

@@ -201,7 +201,13 @@ class Requests:
             step = Step(Action.READ, f"fetched from {topic}-{index}", topic, index)
             offset = self._positions.get((entry.connection_id, topic, index))
             if size and offset is not None:
-                self._measure(step, entry, offset, stable if is_committed else end, size)
+                asked = offset, stable if is_committed else end, size
+                is_found = self._measure(step, entry, *asked)
+                if is_found and self._logs.is_changed(f"{topic}-{index}", *asked):
+                    step.span, step.records, step.values = None, None, offset
+                    step.text += (
+                        f" at offset {offset} (the log has gaps there, as after compaction)"
+                    )
             if size:
                 yield step
             elif is_committed:
