@@ -33,6 +33,12 @@ def _row(name: str, title: str, unit: str, digits: int = 2, **targets: float | N
     return Row(name=name, group=group, title=title, unit=unit, digits=digits, **targets)
 
 
+def _beside(name: str, title: str, peer: str, limit: float | None = None):
+    return _row(name, title, "CPU-s"), _row(
+        f"{name}.ratio", f"{title}, over {peer}", "x", limit=limit
+    )
+
+
 def _work(name: str, title: str, rate: float | None = None, cpu: float | None = None):
     return (
         _row(f"{name}.rate", title, "MB/s", 1, ratio=rate),
@@ -331,6 +337,25 @@ PARTS = {
             _row("reading.search", "the console finds the oldest by its id", "CPU-s"),
             _row("reading.search.ratio", "the console's search, over kcat", "x", limit=2),
             _row("reading.search.registry.ratio", "the same with a registry", "x", limit=2),
+        ),
+        page=CONTRIBUTORS_PAGE,
+    ),
+    "moving": Part(
+        f"The records are JSON orders of 170 B: {_FULL.command_records:,} for a command, and "
+        f"{_FULL.fixture_records:,} for a fixture. A figure is the median of {_FULL.moving_pairs} "
+        "alternating pairs. A command counts with its start and without the broker, and kcat "
+        "produces an export's bare values. A fixture counts the test's process and the broker, and "
+        "a seed also the broker's start. librdkafka gets its JSON from the module `json`.",
+        (
+            *_beside("moving.produce", "`kbroker produce`", "kcat", limit=2),
+            *_beside("moving.produce.keyed", "with keys", "kcat"),
+            *_beside("moving.produce.json", "`produce --json` of an export", "kcat", limit=4),
+            *_beside("moving.consume", "`kbroker consume`", "kcat"),
+            *_beside("moving.consume.json", "`consume --json`", "`kcat -J`"),
+            *_beside("moving.seed", "a seed of objects", "librdkafka", limit=2),
+            *_beside("moving.texts", "`kafka.produce` of texts", "librdkafka"),
+            *_beside("moving.objects", "`kafka.produce` of dicts", "librdkafka"),
+            *_beside("moving.records", "`kafka.records`", "librdkafka"),
         ),
         page=CONTRIBUTORS_PAGE,
     ),

@@ -44,7 +44,7 @@ def _round(broker: BrokerProcess, count: int) -> dict[str, float]:
         "kcat.json": [*kcat, "-J"],
         "consume.json": [*consume, "--json"],
     }
-    found = {row: _command_cpu_s(broker, command, count) for row, command in commands.items()}
+    found = {row: command_cpu_s(broker, command, count) for row, command in commands.items()}
     found["consume.ratio"] = found["consume"] / found["kcat"]
     found["search"] = _search_cpu_s(broker)
     found["search.ratio"] = found["search"] / found["kcat"]
@@ -91,7 +91,7 @@ def _produce(broker: BrokerProcess, count: int) -> None:
     producer.flush()
 
 
-def _command_cpu_s(broker: BrokerProcess, command: list[str], count: int) -> float:
+def command_cpu_s(broker: BrokerProcess, command: list[str], count: int) -> float:
     """Return a command's CPU seconds. Raises ValueError unless it prints `count` lines."""
     with (broker.folder / "printed").open("w+b") as output:
         before = resource.getrusage(resource.RUSAGE_CHILDREN)

@@ -22,6 +22,7 @@ from tests.bench import (
     libraries,
     load,
     many,
+    moving,
     reading,
     rolls,
     stalls,
@@ -181,6 +182,7 @@ SCENARIOS = (
     Scenario(frozenset({"control"}), control.operations),
     Scenario(frozenset({"check"}), checking.checker),
     Scenario(frozenset({"reading"}), reading.reading),
+    Scenario(frozenset({"moving"}), moving.moving),
     Scenario(frozenset({"series"}), series, starts_broker=True),
     Scenario(frozenset({"fresh-test"}), fresh_test, starts_broker=True),
 )
