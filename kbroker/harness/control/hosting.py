@@ -34,7 +34,7 @@ from .messages import HubAddress
 from .node import ask_all
 from .operations import perform
 from .operations.planting import plant_seed
-from .seed import read_seed
+from .seed import Seed, read_seed
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Sequence
@@ -44,7 +44,6 @@ if TYPE_CHECKING:
     from .interfaces import RequestInterceptor
     from .link import Call
     from .messages import Fields
-    from .seed import Seed
 
 SECRET_TIMEOUT_S: Final = 30.0
 HAND_OVER_S: Final = 5.0
@@ -218,10 +217,8 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
 
 async def _plant_file(hub: Hub, topics: list[str], seed: str | None) -> None:
     try:
-        if hub.registry is None:
-            found = read_seed(seed)
-        else:  # encoding takes long
-            found = await trio.to_thread.run_sync(read_seed, seed, hub.registry.encode_seed)
+        encode = None if hub.registry is None else hub.registry.encode_seed
+        found = Seed() if seed is None else await trio.to_thread.run_sync(read_seed, seed, encode)
         found = found.after([parse_topic(text, "") for text in topics])
     except UserError as error:
         raise ControlError(str(error)) from error

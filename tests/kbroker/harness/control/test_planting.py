@@ -1,13 +1,21 @@
 """A seed's topics get the partitions and the retention that its records need."""
 
 import json
+import os
+import threading
 import time
 from datetime import timedelta
 
 import pytest
+import trio
 
 from kbroker.cli import main
+from kbroker.compat.kit import waiting
+from kbroker.harness.control.errors import ControlError
+from kbroker.harness.control.hosting import _plant_file
+from kbroker.harness.control.hub import Hub
 from kbroker.testing import BrokerFailed, broker
+from tests.kit.signals import needs_posix
 
 DAY_MS = 86_400_000
 
@@ -174,3 +182,21 @@ def test_a_partition_count_that_the_user_has_given_is_kept(tmp_path):
         broker(seed=seed, topics=["t:1"]),
     ):
         pass
+
+
+@needs_posix("a named pipe")
+async def test_the_hub_runs_other_tasks_while_it_reads_a_seed(tmp_path):
+    os.mkfifo(path := tmp_path / "seed")
+    has_run, seen = threading.Event(), []
+
+    def write():
+        with path.open("w") as pipe:  # this returns once the hub has begun to read
+            token.run_sync_soon(has_run.set)
+            seen.append(has_run.wait(waiting.TIMEOUT_S))
+            pipe.write("3")
+
+    token = trio.lowlevel.current_trio_token()
+    threading.Thread(target=write, daemon=True).start()
+    with pytest.raises(ControlError, match="line 1 must be an object"):
+        await _plant_file(Hub(), [], str(path))
+    assert seen == [True]
