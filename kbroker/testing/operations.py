@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from datetime import date, time
 from decimal import Decimal
 from functools import partial
+from types import NoneType
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
     from .arguments import Duration, Topics
     from .remote import Remote
     from .results import Group, Record, Status
+
+_SCALARS = (str, bytes, int, float, NoneType)
 
 
 class Clock:
@@ -461,13 +464,13 @@ class Operations:
 
 def _plain(value: object, depth: int = 0) -> object:
     """Convert mappings to dicts, and within a key or value, logical types to their JSON."""
-    if value is None or isinstance(value, str | bytes | int):
+    if isinstance(value, _SCALARS):
         return value
-    if isinstance(value, Mapping):
+    if isinstance(value, (dict, Mapping)):  # asking for a dict is much faster
         # A record in a transaction is as little within a value as any other.
-        is_transaction = depth == 0 and "transaction" in value
-        return {k: _plain(v, -1 if is_transaction else depth + 1) for k, v in value.items()}
-    if isinstance(value, list | tuple):
+        depth = -1 if depth == 0 and "transaction" in value else depth + 1
+        return {k: v if isinstance(v, _SCALARS) else _plain(v, depth) for k, v in value.items()}
+    if isinstance(value, (list, tuple)):
         return [_plain(each, depth + 1) for each in value]
     if depth > 1 and isinstance(value, date | time):
         return value.isoformat()

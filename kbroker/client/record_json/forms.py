@@ -24,6 +24,7 @@ from base64 import b64decode, b64encode
 from contextlib import suppress
 from enum import Enum, auto
 from functools import lru_cache, partial
+from json.encoder import encode_basestring
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.client.records.schema_ids import (
@@ -57,6 +58,7 @@ TIMESTAMP_MAX = (1 << 63) - 1
 _NUMBER_MAX = (1 << 31) - 1  # of a schema's id or version
 _LIKELY_ID_MAX = (1 << 24) - 1  # other binary data may also begin with a zero
 EXPORT_FIELDS = ("offset", "timestamp_type", TOOL_FIELD, "key_schema_hash", "value_schema_hash")
+_PRINTED_FIELDS = ("topic", "partition", "offset", "timestamp", "timestamp_type", *PARTS, "headers")
 _ORIGINAL_FIELDS = ("key_bytes", "value_bytes")
 _FIELDS_OF = {
     part: tuple(
@@ -167,20 +169,42 @@ class GivenRecord(NamedTuple):
 given_record: Callable[[New], GivenRecord] = partial(tuple.__new__, GivenRecord)
 
 
-def record_fields(
-    record: ConsumedRecord, show: Callable[[bytes | None], object] = lambda content: content
-) -> dict[str, Any]:
-    """Return the fields of a record, with its byte strings converted by `show`."""
+def record_fields(record: ConsumedRecord) -> dict[str, Any]:
+    """Return the fields of a record, with bytes as they are."""
     return {
         "topic": record.topic,
         "partition": record.partition,
         "offset": record.offset,
         "timestamp": record.timestamp_ms,
         "timestamp_type": _TIMESTAMP_TYPES[record.timestamp_type],
-        "key": show(record.key),
-        "value": show(record.value),
-        "headers": [[name, show(value)] for name, value in record.headers],
+        "key": record.key,
+        "value": record.value,
+        "headers": [[name, value] for name, value in record.headers] if record.headers else [],
     }
+
+
+class LineFormat:
+    """Prints `record_fields` as a line, in a third of the time that a JSONEncoder takes."""
+
+    def __init__(self, comma: str, colon: str) -> None:
+        self._comma = comma
+        self._template = "{" + comma.join(f'"{name}"{colon}%s' for name in _PRINTED_FIELDS) + "%s}"
+        separators = (comma, colon)
+        encoder = json.JSONEncoder(ensure_ascii=False, separators=separators, default=bytes_json)
+        self._encode = encoder.encode
+
+    def line(self, record: ConsumedRecord, schema_fields: Mapping[str, object] | None) -> str:
+        return self._template % (
+            encode_basestring(record.topic),
+            record.partition,
+            record.offset,
+            record.timestamp_ms,
+            encode_basestring(_TIMESTAMP_TYPES[record.timestamp_type]),
+            "null" if record.key is None else self._encode(bytes_json(record.key)),
+            self._encode(bytes_json(record.value)),
+            self._encode(record.headers) if record.headers else "[]",
+            self._comma + self._encode(schema_fields)[1:-1] if schema_fields else "",
+        )
 
 
 def parse_json(text: str | bytes, where: str) -> Any:

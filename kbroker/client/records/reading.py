@@ -216,8 +216,10 @@ class FetchedBatch(NamedTuple):
             offsets, timestamps, keys, values, headers = columns_in(content, self.header)
         topics, partitions = repeat(self.where[0]), repeat(self.where[1])
         columns = (topics, partitions, offsets, timestamps, repeat(kind), keys, values, headers)
-        position = self.position
-        return [each for each in map(ConsumedRecord, *columns) if each.offset >= position]
+        records, position = map(ConsumedRecord, *columns), self.position
+        if min(offsets, default=position) >= position:
+            return list(records)
+        return [each for each in records if each.offset >= position]
 
 
 @dataclass(frozen=True, slots=True)

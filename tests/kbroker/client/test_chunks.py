@@ -12,19 +12,24 @@ from hypothesis import strategies as st
 
 from kbroker.client.record_json.forms import (
     GivenRecord,
+    LineFormat,
     SchemaContext,
+    bytes_json,
     is_exported,
     likely_schema_id,
     own_fields,
     parse_record,
     plain_runs,
+    record_fields,
 )
 from kbroker.client.record_json.input import JsonInput
 from kbroker.client.record_json.notes import Notes
 from kbroker.client.record_json.text import json_bytes
 from kbroker.client.records.producer import Producer
+from kbroker.client.records.reading import ConsumedRecord
 from kbroker.common.inputs import UserError
 from kbroker.config.parsers.topic_spec import TopicSpec
+from kbroker.storage.record.batch import TimestampType
 
 from .simulated_cluster import cluster_of
 from .test_records import NOW_MS, read_all
@@ -55,6 +60,15 @@ CONTEXTS = st.builds(
     defaults=st.sampled_from([{}, {}, {}, {"key_subject": "s"}, {"value_encoding": "hex"}]),
     keeps_ids=st.booleans(),
     stores_json=st.booleans(),
+)
+BYTES = st.none() | st.binary() | st.text().map(str.encode)
+CONSUMED = st.builds(
+    ConsumedRecord,
+    st.text(),
+    *[st.integers()] * 3,
+    st.sampled_from(TimestampType),
+    *[BYTES] * 2,
+    st.lists(st.tuples(st.text() | st.just("\udcff"), BYTES), max_size=2).map(tuple),
 )
 LINES = st.sampled_from(
     [
@@ -111,6 +125,14 @@ def test_lines_give_the_same_values_and_errors_if_a_space_follows_each(lines):
 def test_content_is_printed_like_compact_json(content):
     expected = json.dumps(content, ensure_ascii=False, separators=(",", ":"))
     assert json_bytes(content, "") == expected.encode()
+
+
+@given(CONSUMED, st.sampled_from([{}, {"value_schema_id": 1, "value_branches": {"/a": "%s"}}]))
+def test_a_line_is_the_json_of_the_fields_of_its_record(record, schema_fields):
+    fields = record_fields(record) | schema_fields
+    for separators in ((",", ":"), (", ", ": ")):
+        expected = json.dumps(fields, ensure_ascii=False, separators=separators, default=bytes_json)
+        assert LineFormat(*separators).line(record, schema_fields) == expected
 
 
 def mixed_records(count):

@@ -8,11 +8,12 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from kbroker.cli.shared.streams.output import json_line
-from kbroker.client.record_json.forms import bytes_json, record_fields
+from kbroker.client.record_json.forms import LineFormat, bytes_json
 from kbroker.client.records.reading import ConsumedRecord
 
 __all__ = ["DecodedRecord", "bytes_json", "record_line"]
+
+_FORMAT = LineFormat(",", ":")
 
 
 @dataclass(slots=True)
@@ -23,5 +24,4 @@ class DecodedRecord(ConsumedRecord):
 
 
 def record_line(record: ConsumedRecord) -> str:
-    fields = record_fields(record, bytes_json)
-    return json_line(fields | record.schema_fields if isinstance(record, DecodedRecord) else fields)
+    return _FORMAT.line(record, record.schema_fields if isinstance(record, DecodedRecord) else None)

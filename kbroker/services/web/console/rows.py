@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import json
 from base64 import b64encode
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.client.record_json.forms import bytes_json, record_fields
+from kbroker.client.record_json.forms import LineFormat
 
 from .operand import parse_json
 from .selector import Part
@@ -27,6 +27,7 @@ class Limits(NamedTuple):
 
 PREVIEW: Final = Limits(field_bytes=512, headers=4, header_bytes=64)
 DETAIL: Final = Limits(field_bytes=1 << 20, headers=200, header_bytes=4096)
+_FORMAT: Final = LineFormat(", ", ": ")
 _SCHEMA_TYPES: Final = {"AVRO": "Avro", "PROTOBUF": "Protobuf", "JSON": "JSON Schema"}
 
 
@@ -48,11 +49,13 @@ def table_row(limits: Limits, found: Selected) -> Fields:
 
 def export_line(found: Selected) -> str:
     """Return a record as `kbroker consume --decode --json` prints it."""
-    fields = record_fields(found.record, bytes_json)
-    for name, part in (("key", found.key), ("value", found.value)):
-        if part.decoded is not None:
-            fields |= {name: part.decoded.text, **part.decoded.schema_fields(name)}
-    return json.dumps(fields, ensure_ascii=False)
+    record, schema_fields = found.record, {}
+    if (key := found.key.decoded) is not None:
+        record, schema_fields = replace(record, key=key.text.encode()), key.schema_fields("key")
+    if (value := found.value.decoded) is not None:
+        record = replace(record, value=value.text.encode())
+        schema_fields |= value.schema_fields("value")
+    return _FORMAT.line(record, schema_fields)
 
 
 def _field(part: Part, bytes_max: int) -> Fields | None:
