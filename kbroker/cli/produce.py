@@ -30,8 +30,10 @@ from kbroker.client.record_json.exports import FORM_FIELDS
 from kbroker.client.record_json.forms import (
     SCHEMA_FIELDS,
     GivenRecord,
+    JsonPart,
     given_record,
     is_exported,
+    json_parts,
     likely_schema_id,
     own_fields,
     parse_record,
@@ -250,6 +252,7 @@ class _Lines:
         if self._key is not None:  # a key that is replaced is no reason to refuse a record
             self._defaults["key_encoding"] = "text"
         self._has_schema = bool(self._context.defaults or self._context.encodes_values)
+        self._parts: dict[tuple[bool, bool], tuple[JsonPart, ...]] = {}  # by which are null
         self._encoder = Encoder(arguments, self._notes)
         self.is_streamed: bool = arguments.stream
         self.has_met_schema = self._has_schema
@@ -287,14 +290,19 @@ class _Lines:
                         f"{separator.decode(errors='replace')!r}."
                     )
             own_key, own_value = None if key == null else key, None if value == null else value
+            record = given_record((own_key, own_value, headers, timestamp_ms, partition, ()))
             if not has_schema:
-                record = (own_key, own_value, headers, timestamp_ms, partition, ())
-                records.append(given_record(record))
+                records.append(record)
             elif line.strip():
-                fields = {"key": own_key, "value": own_value}
-                records.append(
-                    self._finished(parse_record(fields, f"Line {number}", self._context))
-                )
+                records.append(self._encoded_line(record, f"Line {number}"))
+
+    def _encoded_line(self, record: GivenRecord, where: str) -> GivenRecord:
+        """Encode a record of text, whose schemas the options name in the same way for each line."""
+        contents = {"key": record.key, "value": record.value}
+        if (parts := self._parts.get(nulls := (record.key is None, record.value is None))) is None:
+            parts = self._parts[nulls] = json_parts(contents, [], where, self._context)
+        own = tuple([each._replace(content=contents[each.name], where=where) for each in parts])
+        return self._encoder.encode(given_record((*record[:-1], own))) if own else record
 
     def _add_json(
         self, lines: list[bytes], cluster: Cluster, partition_count: int, records: list[GivenRecord]

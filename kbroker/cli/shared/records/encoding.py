@@ -9,7 +9,7 @@ from __future__ import annotations
 import marshal
 import time
 from contextlib import contextmanager
-from functools import reduce
+from functools import partial, reduce
 from typing import TYPE_CHECKING, Any, Final
 
 import trio
@@ -36,14 +36,15 @@ from .decoding import add_registry_url, connect_registry, registry_url
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
     from typing import IO
 
     from kbroker.client.cluster import Cluster
     from kbroker.client.record_json.forms import JsonPart
     from kbroker.client.record_json.notes import Notes
     from kbroker.services.registry.choosing import Chooser
-    from kbroker.services.registry.encoding import Find
+
+    _Encode = Callable[[GivenRecord], GivenRecord]
 
 HELD_IN_MEMORY_BYTES: Final = 16 << 20  # more goes to a temporary file
 PAUSE_S: Final = 0.1
@@ -120,7 +121,7 @@ class Encoder:
     def __init__(self, arguments: argparse.Namespace, notes: Notes) -> None:
         self._arguments = arguments
         self._notes = notes
-        self._connected: tuple[Chooser, Find] | None = None
+        self._connected: tuple[Chooser, _Encode] | None = None
         self._worked_s = 0.0
         self._has_failed = False
         self._subjects: set[str] | None = None
@@ -156,10 +157,7 @@ class Encoder:
 
     def encode(self, record: GivenRecord) -> GivenRecord:
         """Return the record as bytes. Blocks. Raises UserError, which names the line."""
-        _, find = self._connect()
-        from kbroker.services.registry.encoding import encode_record
-
-        return encode_record(record, find)
+        return self._connect()[1](record)
 
     def check_plain(
         self, fields: dict[str, Any], record: GivenRecord, where: str, cluster: Cluster
@@ -222,12 +220,14 @@ class Encoder:
         yield
         self._worked_s = time.monotonic()
 
-    def _connect(self) -> tuple[Chooser, Find]:
+    def _connect(self) -> tuple[Chooser, _Encode]:
         if self._connected is None:
             catalogue = connect_registry(self._arguments, "A record with a schema").catalogue()
             from kbroker.services.registry.choosing import Chooser
+            from kbroker.services.registry.encoding import encode_record
 
-            self._connected = Chooser(catalogue, self._notes), catalogue.find
+            encode = partial(encode_record, find=catalogue.find)
+            self._connected = Chooser(catalogue, self._notes), encode
         return self._connected
 
 
