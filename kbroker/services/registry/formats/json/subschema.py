@@ -80,7 +80,8 @@ class Subschema:
         """Apply a schema within this one to the same value, or to its part at `path`."""
         if (child := self._children.get(id(schema))) is None:
             scope = self._scope if isinstance(schema, bool) else self._scope.enter_strictly(schema)
-            if (child := self._document.subschema(schema, scope)).is_kept:
+            child = self._document.subschema(schema, scope)
+            if child.is_kept:
                 self._children[id(schema)] = child
         if steps := child._accepted.get(type(instance)):
             spend(steps)
@@ -159,7 +160,7 @@ class Subschema:
         return self._document.subschema(found.contents, self._scope.at(found.resolver))
 
 
-def _allows(rule: object, kind: type) -> bool:
+def _allows(rule: Any, kind: type) -> bool:
     """Tell whether a `type` is valid, and allows all values of a class."""
     names = rule if isinstance(rule, list) else [rule]
     is_valid = all(isinstance(each, str) and each in _CLASSES for each in names)
