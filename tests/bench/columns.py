@@ -32,7 +32,7 @@ _PACKAGES = ("kbroker", "controller", "storage", "wire")
 _KFAKE_PATH = "github.com/twmb/franz-go/pkg/kfake"
 _KFAKE_MODULE = Path(__file__).parent / "kfake"
 _ONLY_KBROKER = {"acls", "journal", "metrics", "registry", "control", "check"}
-_ONLY_KBROKER |= {"libraries", "failover", "reading", "moving"}
+_ONLY_KBROKER |= {"libraries", "failover", "reading", "moving", "schemas"}
 _ANY_BROKER = GROUPS - _ONLY_KBROKER - {"tls", "handshakes", "image", "replication", "syncing"}
 _OF_KFAKE = frozenset(
     {"start", "idle", "create-1000", "rss", "produce", "small", "consume", "single"}

@@ -53,6 +53,13 @@ def _requests(name: str, title: str, rate: float | None, ratio: float):
     )
 
 
+def _schema_commands(kind: str, title: str, encode: float, decode: float):
+    for way, command, limit in (("encode", "produce", encode), ("decode", "consume", decode)):
+        name = f"schemas.{kind}.{way}"
+        yield _row(name, f"{title}: `{command} --{way}`", "CPU-s")
+        yield _row(f"{name}.ratio", "the same, over the script", "x", limit=limit)
+
+
 def _growth(group: str, title: str):
     for what in ("append", "fetch"):
         yield _row(f"{group}.{what}.ms", f"{title}: {what}", "ms")
@@ -356,6 +363,20 @@ PARTS = {
             *_beside("moving.texts", "`kafka.produce` of texts", "librdkafka"),
             *_beside("moving.objects", "`kafka.produce` of dicts", "librdkafka"),
             *_beside("moving.records", "`kafka.records`", "librdkafka"),
+        ),
+        page=CONTRIBUTORS_PAGE,
+    ),
+    "schemas": Part(
+        f"There are {_FULL.schema_records:,} orders of about 170 B. The script is "
+        "`schema_peer.py`: confluent-kafka with fastavro, jsonschema-rs or protobuf. A figure is "
+        f"the median of {_FULL.schema_pairs} alternating pairs, and counts the CPU of a command "
+        "with its start, or that of the registry.",
+        (
+            *_schema_commands("avro", "Avro", 2, 2),
+            *_schema_commands("json", "JSON Schema", 3, 2),
+            *_schema_commands("protobuf", "Protobuf", 2, 2),
+            _row("schemas.version", f"a new Avro version after {_FULL.schema_versions:,}", "ms", 0),
+            _row("schemas.version.ratio", "the same, over one after 10", "x", limit=3),
         ),
         page=CONTRIBUTORS_PAGE,
     ),

@@ -25,6 +25,7 @@ from tests.bench import (
     moving,
     reading,
     rolls,
+    schemas,
     stalls,
     syncing,
     tls,
@@ -183,6 +184,7 @@ SCENARIOS = (
     Scenario(frozenset({"check"}), checking.checker),
     Scenario(frozenset({"reading"}), reading.reading),
     Scenario(frozenset({"moving"}), moving.moving),
+    Scenario(frozenset({"schemas"}), schemas.schemas, starts_broker=True),
     Scenario(frozenset({"series"}), series, starts_broker=True),
     Scenario(frozenset({"fresh-test"}), fresh_test, starts_broker=True),
 )
