@@ -4,6 +4,9 @@ Objects may be one on each line, indented as `jq` prints them, or the items of a
 current object is kept, so an array can be longer than memory, and can be a stream. They may also
 be server-sent events, as from kafka-ui, whose reports of its progress are skipped.
 
+In a long input, msgspec parses the lines that are one object each, at a fifth of the cost. It
+accepts less than `json`, and does not say where a value ends, so `json` reads all other lines.
+
 Lines have bytes that are not UTF-8 as surrogate escapes. Only kcat's records may contain those.
 """
 
@@ -14,6 +17,7 @@ import re
 from contextlib import suppress
 from decimal import Decimal
 from enum import Enum, auto
+from functools import cached_property
 from io import StringIO
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -25,9 +29,10 @@ from .exports.source import NOT_UTF_8
 from .forms import is_json
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
 VALUE_CHARACTERS_MAX: Final = 64 * 1024 * 1024  # of a value on several lines
+LONG_INPUT_LINES: Final = 1000  # which repay the import of msgspec
 _NOT_SPACE: Final = re.compile(r"\S")
 _STRING_OR_BRACKET: Final = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|[][{}]')
 _CONTENT_FIELDS: Final = ("value", "key", "payload", "Value", "Key", "content", "message")
@@ -87,10 +92,10 @@ class JsonInput:
 
     def read(self, lines: Sequence[str]) -> Iterator[Chunk]:
         """Yield the values that end on the next lines."""
-        index = 0
+        index, is_long = 0, self._number + len(lines) >= LONG_INPUT_LINES
         while index < len(lines):
             is_outside = self._unfinished is None and self._place is _Place.OUTSIDE_ARRAY
-            if is_outside and (objects := self._decoder.whole_lines(lines, index)):
+            if is_long and is_outside and (objects := self._decoder.whole_lines(lines, index)):
                 yield Chunk(objects, self._line_name, self._number + 1)
                 self._number += len(objects)
                 index += len(objects)
@@ -203,18 +208,24 @@ class _Decoder:
         self._exact = json.JSONDecoder(parse_float=self._decimal)
         self._has_decimals = False
 
+    @cached_property
+    def _decode_line(self) -> Callable[[str], dict[str, Any]]:
+        from msgspec.json import Decoder
+
+        return Decoder(dict[str, Any], float_hook=self._decimal).decode
+
     def whole_lines(self, lines: Sequence[str], start: int) -> list[object]:
         """Return the objects of the lines from `start` on, while each line is exactly one."""
         found: list[object] = []
-        with suppress(ValueError, ArithmeticError, RecursionError):  # `add` reports these
+        decode = self._decode_line
+        with suppress(ValueError, ArithmeticError, RecursionError):  # `add` reads it, or says why
             for index in range(start, len(lines)):
-                line = lines[index]
-                if line[-1:] != "}" or (not line.isascii() and NOT_UTF_8.search(line)):
+                self._has_decimals = False
+                fields = decode(lines[index])
+                needs_floats = self._has_decimals and not _has_json_content(fields)
+                if needs_floats or ("type" in fields and is_progress(fields)):
                     break
-                value, end = self._decode(line, 0)
-                if end < len(line) or ("type" in value and is_progress(value)):
-                    break
-                found.append(value)
+                found.append(fields)
         return found
 
     def add(self, text: str, start: int, chunk: Chunk) -> int:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import random
+import subprocess
+import sys
 from decimal import Decimal
 
 import pytest
@@ -22,7 +24,7 @@ from kbroker.client.record_json.forms import (
     plain_runs,
     record_fields,
 )
-from kbroker.client.record_json.input import JsonInput
+from kbroker.client.record_json.input import LONG_INPUT_LINES, JsonInput
 from kbroker.client.record_json.notes import Notes
 from kbroker.client.record_json.text import json_bytes
 from kbroker.client.records.producer import Producer
@@ -70,12 +72,15 @@ CONSUMED = st.builds(
     *[BYTES] * 2,
     st.lists(st.tuples(st.text() | st.just("\udcff"), BYTES), max_size=2).map(tuple),
 )
-LINES = st.sampled_from(
-    [
-        *('{"value":"v"}', '{"value":{"a":1.50}}', '{"value":"v","a":1.50}', "{}", "{}{}", "", "3"),
-        *('{"type":"PHASE"}', '{"a":"\udcff"}', '{"value":[1e99999999999999999999]}', '{"a":{}'),
-        *("[", "]", ",", "{", "}", '{"a":}', "data:{}", '"a"}', "[]{}", '{"a":' * 100_000 + "}"),
-    ]
+NUMBERS = st.from_regex(r"-?[0-9]{1,22}(\.[0-9]{0,3})?([eE][-+]?[0-9]{0,21})?", fullmatch=True)
+ESCAPES = ["é", "\t", "\udcff", r"\n", r"\x", r"\u0000", r"\ud83d", r"\ude00"]
+STRINGS = st.lists(st.sampled_from(ESCAPES), max_size=2).map(lambda each: f'"{"".join(each)}"')
+LINES = st.builds(
+    str.__mod__,
+    st.sampled_from(['{"value":[%s]}', ' {"value":"v","a":%s}\r', '{"a":%s,"b":1,"a":2}']),
+    NUMBERS | STRINGS | st.sampled_from(["NaN", "9" * 5000, "[" * 100_000]),
+) | st.sampled_from(
+    ["{}", "{}{}", "", "3", '{"type":"PHASE"}', "[", "]", ",", "{", "}", "data:{}", "[{}]", "{} x"]
 )
 
 
@@ -101,18 +106,35 @@ def test_an_export_is_one_run_up_to_a_record_with_too_high_a_partition():
     assert runs == [[record, record._replace(value=b"\xff")], 2, [record]]
 
 
-def values_of(lines):
+def values_of(lines, long_input_lines):
     found = []
-    try:
-        found.extend(JsonInput("Line").read_all(lines))
-    except UserError as error:
-        found.append(str(error))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("kbroker.client.record_json.input.LONG_INPUT_LINES", long_input_lines)
+        try:
+            found.extend(JsonInput("Line").read_all(lines))
+        except UserError as error:
+            found.append(str(error))
     return repr(found)  # which tells a float from a Decimal
 
 
+@settings(max_examples=300)
 @given(st.lists(LINES, max_size=6))
-def test_lines_give_the_same_values_and_errors_if_a_space_follows_each(lines):
-    assert values_of(lines) == values_of([f"{each} " for each in lines])
+def test_lines_give_the_same_values_and_errors_in_a_long_input_as_in_a_short_one(lines):
+    assert values_of(lines, 0) == values_of(lines, 100)
+
+
+def test_a_long_input_of_one_object_on_each_line_is_one_chunk():
+    (chunk,) = JsonInput("Line").read(['{"value":"é"}'] * LONG_INPUT_LINES)
+    assert (len(chunk.values), chunk.where(2)) == (LONG_INPUT_LINES, "Line 3")
+
+
+def test_a_short_seed_does_not_import_msgspec(tmp_path):
+    (tmp_path / "seed").write_text('{"topic":"t","value":{"a":1}}\n' * 100)
+    program = (
+        "import sys, kbroker.harness.control.seed as s; s.read_seed('seed'); print(*sys.modules)"
+    )
+    modules = subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True)
+    assert "msgspec" not in modules.split()
 
 
 @given(
