@@ -17,6 +17,7 @@ from kbroker.client.group_member import PARTITIONS_EVERY_S, joined
 from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.common.inputs import UserError
 from kbroker.common.text import count_text
+from kbroker.system.tuning import tuned_for_throughput
 from kbroker.wire.errors import ErrorCode
 
 from .shared.options.arguments import at_least, seconds
@@ -124,7 +125,8 @@ def run(arguments: argparse.Namespace) -> int:
     ):
         raise UserError("--offset and --partition cannot be combined with --group.")
     command = Consume(arguments, RecordOutput(arguments))
-    with_cluster(arguments, command.run)
+    with tuned_for_throughput():
+        with_cluster(arguments, command.run)
     return 0
 
 

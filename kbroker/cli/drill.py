@@ -41,7 +41,7 @@ from kbroker.harness.control.link import plain_nursery
 from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.services.registry import encode_seed
 from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
-from kbroker.system.tuning import tuned_for_drills
+from kbroker.system.tuning import tuned_for_throughput
 
 from .drill_file import SingleValue, with_file
 from .drill_screen import Screen, columns_of
@@ -168,7 +168,7 @@ def run(arguments: argparse.Namespace) -> int:
             )
             drilling = partial(run_drills, options, show, on_progress=bar.count)
             until_reported.enter_context(interruption.by_signals(ending_signals()))
-            with tuned_for_drills():
+            with tuned_for_throughput():
                 outcome = trio.run(_until_signal, drilling, interruption, clock=MachineClock())
         _report(outcome, options, files, is_brief=is_brief)
     return exit_status(outcome)

@@ -44,6 +44,7 @@ from kbroker.client.record_json.notes import Notes
 from kbroker.client.records.producer import ALL_REPLICAS, Producer
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
 from kbroker.storage.record.compression import Codec
+from kbroker.system.tuning import tuned_for_throughput
 
 from .shared.options.arguments import at_least, parse_settings
 
@@ -218,7 +219,8 @@ def run(arguments: argparse.Namespace) -> int:
             raise UserError(f"--{name.replace('_', '-')} requires --json.")
     lines = _Lines(arguments)
     source = Source(arguments.file)
-    with_cluster(arguments, lambda cluster: _produce(cluster, arguments, lines, source))
+    with tuned_for_throughput():
+        with_cluster(arguments, lambda cluster: _produce(cluster, arguments, lines, source))
     return 0
 
 

@@ -28,7 +28,7 @@ REUSED_BLOCK_BYTES: Final = 8 << 20
 # The collector does run after this many new objects, so a postponement that lasts leaks no more.
 POSTPONED_OBJECTS_MAX: Final = 5_000_000
 _M_ARENA_MAX: Final = -8  # mallopt(3)
-_DRILL_THRESHOLDS: Final = (20_000, 5, 5)  # a full collection after some 700,000 new objects
+_THROUGHPUT_THRESHOLDS: Final = (20_000, 5, 5)  # a full collection after some 700,000 new objects
 
 
 def begin_start() -> None:
@@ -99,10 +99,10 @@ def tuned_for_a_broker() -> Iterator[None]:
 
 
 @contextmanager
-def tuned_for_drills() -> Iterator[None]:
-    """Trade longer pauses for less CPU, since drills keep many of their new objects."""
+def tuned_for_throughput() -> Iterator[None]:
+    """Trade longer pauses for less CPU, for drills and for commands that move many records."""
     before = gc.get_threshold()
-    gc.set_threshold(*_DRILL_THRESHOLDS)
+    gc.set_threshold(*_THROUGHPUT_THRESHOLDS)
     try:
         with _own_process():
             yield
@@ -138,6 +138,14 @@ class _Process:
             if not self._postponements and self._usual_threshold is not None:
                 gc.set_threshold(self._usual_threshold)
                 self._usual_threshold = None
+
+    @contextmanager
+    def postponing_collections(self) -> Iterator[None]:
+        self.postpone_collections()
+        try:
+            yield
+        finally:
+            self.resume_collections()
 
     def return_free_memory(self) -> None:
         """Return the heap's free memory to the system. This blocks."""

@@ -47,6 +47,7 @@ from kbroker.client.record_json.notes import Notes
 from kbroker.common.inputs import PARTITION_COUNT_MAX, TopicArgument, UserError, setting_text
 from kbroker.common.text_files import read_text
 from kbroker.storage.record.batch import MAGIC
+from kbroker.system.tuning import PROCESS
 
 from .batches import CODECS, RAW_SNAPPY, Batch
 from .entries import Entry, Gap, Transaction
@@ -132,6 +133,7 @@ class Seed:
         return replace(self, topics=[*topics, *self.topics], described=[*topics, *self.described])
 
 
+@PROCESS.postponing_collections()
 def read_seed(
     path: str | None,
     encode: Callable[[Seed], Seed] | None = None,

@@ -38,6 +38,7 @@ from kbroker.harness.control.seed import (
     with_records,
 )
 from kbroker.harness.control.signatures import About
+from kbroker.system.tuning import PROCESS
 from kbroker.wire.errors import ErrorCode
 
 from .parameters import OnlyPartition, Topic
@@ -76,14 +77,7 @@ async def produce(
     subjects = {"key_subject": key_subject, "value_subject": value_subject}
     defaults = {name: each for name, each in subjects.items() if each is not None}
     context = SchemaContext(topic, hub.registry is not None, defaults)
-    notes = Notes()
-    given: list[Entry] = []
-    objects = [{"value": each} if isinstance(each, (str, bytes)) else each for each in records]
-    for run in plain_runs(objects, context):
-        if isinstance(run, int):
-            given.append(parse_entry(records[run], f"Record {run + 1}", partition, context, notes))
-        else:
-            given += run if partition is None else (placed(each, partition) for each in run)
+    given = _parse_entries(records, partition, context)
     if part := next((part for each in records_of(given) for part in each.unencoded), None):
         registry = _registry(hub, f"{part.where} names a schema.")
         given = with_records(given, await registry.encode(records_of(given)))
@@ -113,7 +107,8 @@ async def read(
     async with hub.client() as cluster:
         found = await read_topic(hub, cluster, topic, partition, isolation)
     if registry is None:
-        return {"records": [record_fields(each) for each in found]}
+        with PROCESS.postponing_collections():
+            return {"records": list(map(record_fields, found))}
     return {"records": await _decoded(registry, found)}
 
 
@@ -147,6 +142,21 @@ async def read_topic(
             if reader.positions[where] == position:
                 break  # compaction has removed the last batches
     return found
+
+
+@PROCESS.postponing_collections()
+def _parse_entries(
+    listed: list[object], partition: int | None, context: SchemaContext
+) -> list[Entry]:
+    given: list[Entry] = []
+    notes = Notes()
+    objects = [{"value": each} if isinstance(each, (str, bytes)) else each for each in listed]
+    for run in plain_runs(objects, context):
+        if isinstance(run, int):
+            given.append(parse_entry(listed[run], f"Record {run + 1}", partition, context, notes))
+        else:
+            given += run if partition is None else (placed(each, partition) for each in run)
+    return given
 
 
 def _registry(hub: Hub, reason: str) -> Registry:
