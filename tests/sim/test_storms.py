@@ -37,6 +37,7 @@ from .faults.features import (
     AUTHORIZER,
     BUSY_STARTS,
     COMPACTED_TRANSACTIONS,
+    DEFAULT_SYNC,
     FULL_DISK,
     MISTAKES,
     OPERATOR,
@@ -158,9 +159,13 @@ KEPT = {
     ),
     "a start on a disk that was nearly full ended with a traceback": RecordStorm.of(80730),
     "a replica was away for longer than tombstones were kept": without_overload(1201, nodes=3),
-    "the same after a power loss": RecordStorm.of(1216, nodes=3),
+    "the same after a power loss": RecordStorm(
+        1, (Fault(1.0, "power", 120.0, 3),), 3, features=(DEFAULT_SYNC,), clients=("compaction",)
+    ),
     "replicas were compared while records were still on a slow link": RecordStorm.of(1409, nodes=3),
-    "a deposed coordinator told old offsets": without_overload(1867, nodes=3),
+    "a deposed coordinator told old offsets": ConsumerStorm(
+        9, features=(AGE, MISTAKES, RANDOM_TURNS)
+    ),
     "a deposed leader was judged as the latest, whose node was dead": without_overload(
         2076, nodes=3
     ),
