@@ -37,7 +37,6 @@ from kbroker.storage.record.scanning import MALFORMED, invalid_record, scanner
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
-    from collections.abc import Set as AbstractSet
 
     from kbroker.storage.record.batch import BatchHeader
     from kbroker.storage.record.compression import Buffer
@@ -71,7 +70,7 @@ class BatchCleaner:
     def __init__(
         self,
         latest: dict[bytes, int],
-        survivors: AbstractSet[int],
+        survivors: set[int],
         start_offset: int,
         end_offset: int,
         transactions: CleanedTransactions,
@@ -181,9 +180,10 @@ class BatchCleaner:
         """Call `scanner.retain`, which keeps all records from `end_offset` on."""
         keeps_tombstones = not self._has_expired(header)
         count, base_offset = header.record_count, header.base_offset
+        survivors = self._survivors
         try:
             return scanner.retain(
-                data, count, base_offset, end_offset, self._latest, keeps_tombstones
+                data, count, base_offset, end_offset, survivors, self._latest, keeps_tombstones
             )
         except MALFORMED as error:
             raise invalid_record(error) from error

@@ -210,12 +210,14 @@ def retain(
     count: i64,
     base_offset: int,
     end_offset: int,
+    survivors: set[int],
     latest: dict[bytes, int],
     keeps_tombstones: bool,
 ) -> tuple[list[Retained], bool]:
     """Return the records that compaction keeps, and whether a tombstone is among them.
 
     Below `end_offset`, a record needs a key for which `latest` has no later offset.
+    `survivors` has offsets of which that is known, since looking up a key misses the CPU's cache.
     """
     retained: list[Retained] = []
     has_tombstone = False
@@ -225,7 +227,8 @@ def retain(
         offset_delta, key_at, key_end = _find_key(data, at, end)
         offset = base_offset + offset_delta
         is_mapped = offset < end_offset
-        if is_mapped and (key_end < key_at or latest.get(data[key_at:key_end], -1) > offset):
+        is_doubtful = is_mapped and offset not in survivors
+        if is_doubtful and (key_end < key_at or latest.get(data[key_at:key_end], -1) > offset):
             continue
         value_size, _ = _varint(data, key_at if key_end < key_at else key_end)
         if value_size < 0:

@@ -142,9 +142,10 @@ def _compact(module, data, count, new_delta):
     """Map the keys from the second record on, and clean all records but the last."""
     latest = {b"": BASE_OFFSET + 1}
     results = [module.map_keys(data, count, BASE_OFFSET, BASE_OFFSET + 1, latest), latest]
+    survivors = {offset for key, offset in latest.items() if key and offset % 2}
     for keeps_tombstones in (False, True):
-        offsets = (BASE_OFFSET, BASE_OFFSET + count - 1)
-        kept, has_tombstone = module.retain(data, count, *offsets, latest, keeps_tombstones)
+        known = (BASE_OFFSET, BASE_OFFSET + count - 1, survivors, latest)
+        kept, has_tombstone = module.retain(data, count, *known, keeps_tombstones)
         joined = module.join(data, kept, [delta or new_delta for *_, delta in kept])
         results.append((_decode(joined, len(kept)), has_tombstone))
     return results
@@ -153,14 +154,14 @@ def _compact(module, data, count, new_delta):
 def _compacted(found, new_delta):
     last = {b"": 1} | {key: at for at, _, key, *_ in found if key is not None and at >= 1}
     results = [sum(map(len, last)), {key: BASE_OFFSET + at for key, at in last.items()}]
+    survivors = {at for key, at in last.items() if key and (BASE_OFFSET + at) % 2}
     for keeps_tombstones in (False, True):
         kept = [
             (at, delta or new_delta, key, value, headers)
             for at, delta, key, value, headers in found
             if at >= len(found) - 1
             or (
-                key is not None
-                and last.get(key, at) <= at
+                (at in survivors or (key is not None and last.get(key, at) <= at))
                 and (keeps_tombstones or value is not None)
             )
         ]
