@@ -27,10 +27,12 @@ if TYPE_CHECKING:
 def begins_copy(partition: Partition) -> bool:
     """Return True if the leader epoch must be stored before the follower appends to its log."""
     log = partition.log
+    copy_epoch = log.directory.copy_epoch
     return (
         not partition.is_electable
-        and log.config.compacts
-        and log.directory.copy_epoch != partition.leader_epoch
+        # An old epoch that stayed after a change of policy would empty the log again and again.
+        and (log.config.compacts or copy_epoch is not None)
+        and copy_epoch != partition.leader_epoch
         and not log.size
     )
 

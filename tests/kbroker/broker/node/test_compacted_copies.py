@@ -6,14 +6,17 @@ import pytest
 import trio
 
 from kbroker.broker.replication import fetcher
+from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until_async
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
+from kbroker.wire.codes import ResourceType
+from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from tests.sim.checks.model import Violation
 from tests.sim.checks.replicas import Replicas
 from tests.sim.simulator.cluster import DATA, simulate
 
-from .replicated import CONTROLLER, TOPIC, in_sync, led, log_of, reassign
+from .replicated import CONTROLLER, TOPIC, ask, in_sync, led, log_of, reassign
 from .several import start
 from .test_compaction_outages import compact_often, create_on, settings, values, write
 
@@ -150,6 +153,25 @@ def test_a_replica_that_was_removed_and_added_in_its_absence_starts_over(absence
         assert_copied(cluster)
 
     run(story)
+
+
+def test_a_copy_starts_over_only_once_although_compaction_is_turned_off_meanwhile(caplog):
+    async def story(cluster):
+        await create_on(cluster, [1, 2])
+        await delete_a_key(cluster)
+        await write(cluster, 1, b"other", b"kept")
+        await compact_often(cluster, 1)
+        assert not await reassign(cluster, 1, [1, 2, 3])
+        await copy_one_batch(cluster)
+        request = request_for.set_configs(ResourceType.TOPIC, TOPIC, {"cleanup.policy": "delete"})
+        await ask(cluster, 2, request, IncrementalAlterConfigsResponse)
+        await trio.sleep(1)
+        await replace_the_leader(cluster)
+        assert_copied(cluster)
+
+    caplog.set_level("INFO", "kbroker.replication")
+    run(story)
+    assert caplog.text.count(RESTART) == 1
 
 
 def test_the_simulation_reports_a_copy_that_keeps_a_deleted_key(monkeypatch):
