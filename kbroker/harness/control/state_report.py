@@ -113,7 +113,7 @@ class State:
         found = await self._contents(topic)
         if isinstance(found, str):
             return [found]
-        counts, notes = Counter[str](), []
+        counts, notes = Counter[str](), list[str]()
         records: list[tuple[ConsumedRecord, list[str]]] = []
         readers: dict[str, _Reader] = defaultdict(_Reader)
         for where, part in found.items():
