@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import random
 import sys
 from contextlib import closing, suppress
@@ -309,9 +308,6 @@ class _Lines:
     def _add_json(
         self, lines: list[bytes], cluster: Cluster, partition_count: int, records: list[GivenRecord]
     ) -> None:
-        texts: list[str] = []
-        with suppress(UnicodeDecodeError):  # reported below, after the lines before it
-            texts.extend(map(_json_text, lines))
         context, is_placed = self._context, self._repartition or self._partition is not None
         partition_max = PARTITION_COUNT_MAX if is_placed else partition_count - 1
         has_options = is_placed or self._headers or self._timestamp_ms is not None
@@ -320,7 +316,7 @@ class _Lines:
             stores_json=self._encoder.has_no_subjects,
             keeps_ids=context.keeps_ids or (not context.has_registry and _ID_NOTE in self._notes),
         )
-        for chunk in self._json.read(texts):
+        for chunk in self._json.read(lines):
             for run in plain_runs(chunk.values, plain, partition_max):
                 if isinstance(run, list):
                     records += map(self._with_options, run) if has_options else run
@@ -332,8 +328,6 @@ class _Lines:
                         f"{self.topic} are 0 to {partition_max}. --repartition lets keys decide."
                     )
                 records.append(self._finished(given))
-        if len(texts) < len(lines):
-            raise UserError(f"Line {self._count + len(texts) + 1} is not UTF-8. {ENCODING_FIX}")
 
     def _finished(self, given: GivenRecord) -> GivenRecord:
         """Apply the options to a record, and encode the parts that have a schema."""
@@ -368,13 +362,6 @@ class _Lines:
                 "the export, add --registry-url URL. --keep-schema-ids omits this warning.",
             )
         return given
-
-
-def _json_text(line: bytes) -> str:
-    """Decode as `json.loads` does, which drops the byte order marks of concatenated files."""
-    encoding = "utf-8" if line.startswith(b'{"') else json.detect_encoding(line)
-    is_wide = encoding not in ("utf-8", "utf-8-sig")
-    return line.decode(encoding, "surrogatepass" if is_wide else "surrogateescape")
 
 
 def _encoded(text: str | None) -> bytes | None:

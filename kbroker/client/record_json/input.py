@@ -7,7 +7,7 @@ be server-sent events, as from kafka-ui, whose reports of its progress are skipp
 In a long input, msgspec parses the lines that are one object each, at a fifth of the cost. It
 accepts less than `json`, and does not say where a value ends, so `json` reads all other lines.
 
-Lines have bytes that are not UTF-8 as surrogate escapes. Only kcat's records may contain those.
+A line is bytes, or text with surrogate escapes. Only kcat's records may be other than UTF-8.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ class JsonInput:
             yield from zip(map(chunk.where, range(len(chunk.values))), chunk.values, strict=True)
         self.finish()
 
-    def read(self, lines: Sequence[str]) -> Iterator[Chunk]:
+    def read(self, lines: Sequence[str | bytes]) -> Iterator[Chunk]:
         """Yield the values that end on the next lines."""
         index, is_long = 0, self._number + len(lines) >= LONG_INPUT_LINES
         while index < len(lines):
@@ -103,16 +103,26 @@ class JsonInput:
                 yield from self._read_line(lines[index])
                 index += 1
 
-    def _read_line(self, line: str) -> Iterator[Chunk]:
+    def _read_line(self, line: str | bytes) -> Iterator[Chunk]:
         self._number += 1
+        if isinstance(line, bytes):
+            # As `json.loads` decodes, which drops the byte order marks of concatenated files.
+            encoding = json.detect_encoding(line)
+            errors = "surrogateescape" if encoding.startswith("utf-8") else "surrogatepass"
+            try:
+                line = line.decode(encoding, errors)
+            except UnicodeDecodeError as error:
+                raise self._encoding_error(self._number) from error
         if self._unfinished is None or not self._not_utf_8:
             self._not_utf_8 = 0 if line.isascii() or not NOT_UTF_8.search(line) else self._number
         for chunk in self._values(line):
             if self._not_utf_8 and not is_from_kcat(chunk.values[0]):
-                place = f"{self._line_name} {self._not_utf_8}"
-                raise UserError(f"{place} is not UTF-8. {self._encoding_fix}")
+                raise self._encoding_error(self._not_utf_8)
             if not is_progress(chunk.values[0]):
                 yield chunk
+
+    def _encoding_error(self, number: int) -> UserError:
+        return UserError(f"{self._line_name} {number} is not UTF-8. {self._encoding_fix}")
 
     def _values(self, line: str) -> Iterator[Chunk]:
         line_where, position, is_first = f"{self._line_name} {self._number}", 0, True
@@ -209,12 +219,12 @@ class _Decoder:
         self._has_decimals = False
 
     @cached_property
-    def _decode_line(self) -> Callable[[str], dict[str, Any]]:
+    def _decode_line(self) -> Callable[[str | bytes], dict[str, Any]]:
         from msgspec.json import Decoder
 
         return Decoder(dict[str, Any], float_hook=self._decimal).decode
 
-    def whole_lines(self, lines: Sequence[str], start: int) -> list[object]:
+    def whole_lines(self, lines: Sequence[str | bytes], start: int) -> list[object]:
         """Return the objects of the lines from `start` on, while each line is exactly one."""
         found: list[object] = []
         decode = self._decode_line

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from decimal import Decimal
 from json.encoder import encode_basestring
 from typing import Final
@@ -10,6 +9,7 @@ from typing import Final
 from kbroker.common.inputs import UserError
 
 CHARACTERS_MAX: Final = 64 * 1024 * 1024  # a Python test can put one object at many places
+_LITERALS: Final = {None: "null", True: "true", False: "false"}
 _PLACES_MAX: Final = 100  # a number with more decimal places may be written with an exponent
 
 
@@ -26,16 +26,20 @@ def _text(content: object, room: int, where: str) -> str:
     """Return JSON of at most `room` characters."""
     if isinstance(content, str):
         text = encode_basestring(content)
-    elif type(content) is int:
-        text = str(content)
+    elif content is None or isinstance(content, bool):
+        text = _LITERALS[content]
+    elif isinstance(content, int):
+        text = int.__repr__(content)  # also of an enum
     elif isinstance(content, dict):
         parts, left = [], room - 1
         for name, member in content.items():
             if not isinstance(name, str):
                 raise UserError(f"{where} must have strings as its keys, not {name!r:.60}.")
-            name = encode_basestring(name)
-            parts.append(part := f"{name}:{_text(member, left - len(name) - 1, where)}")
-            left -= len(part) + 1
+            # Most members are strings, and a call costs as much as printing one.
+            text = encode_basestring(member) if type(member) is str else _text(member, left, where)
+            parts.append(part := f"{encode_basestring(name)}:{text}")
+            if (left := left - len(part) - 1) < 0:
+                break
         text = f"{{{','.join(parts)}}}"
     elif isinstance(content, (list, tuple)):
         parts, left = [], room - 1
@@ -49,8 +53,6 @@ def _text(content: object, room: int, where: str) -> str:
         text = str(content)
         if "E" in text and -_PLACES_MAX <= int(exact.as_tuple().exponent) < 0:
             text = f"{content:f}"
-    elif content is None or isinstance(content, int):
-        text = json.dumps(content)
     else:
         kind = type(content).__name__
         raise UserError(f"{where} contains {kind}, which JSON cannot express. Use a string.")

@@ -120,7 +120,8 @@ def values_of(lines, long_input_lines):
 @settings(max_examples=300)
 @given(st.lists(LINES, max_size=6))
 def test_lines_give_the_same_values_and_errors_in_a_long_input_as_in_a_short_one(lines):
-    assert values_of(lines, 0) == values_of(lines, 100)
+    in_bytes = [each.encode(errors="surrogateescape") for each in lines]
+    assert values_of(lines, 0) == values_of(in_bytes, 0) == values_of(in_bytes, 100)
 
 
 def test_a_long_input_of_one_object_on_each_line_is_one_chunk():
