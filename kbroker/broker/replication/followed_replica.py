@@ -36,7 +36,8 @@ class Following:
         self.is_verified = False  # known to have nothing but a prefix of this leader's log
         self.pause_s = RETRY_S
         self.retry_at = -math.inf  # on Trio's clock
-        self.saved_start_offset = partition.log_start_offset  # in the checkpoint
+        # Known to be in the checkpoint. The start may have moved just before the leader changed.
+        self.saved_start_offset = 0
         self.cut: Cut | None = None  # while its log is truncated
 
     @property

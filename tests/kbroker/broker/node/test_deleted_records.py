@@ -5,6 +5,7 @@ from random import Random
 
 import pytest
 
+from kbroker.client.admin.cluster_state import ElectionType
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until_async
 from kbroker.wire.errors import ErrorCode
@@ -12,14 +13,14 @@ from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from tests.sim.simulator.cluster import simulate
 
 from .damaged import A, B, filled, replica, run, start, state, stop, until
-from .replicated import TOPIC, ask, create, create_on, produce, reassign
+from .replicated import TOPIC, ask, create, create_on, elect, led, produce, reassign
 
 START = 12  # within the third segment
 
 
-async def delete(cluster, offset=START):
+async def delete(cluster, offset=START, *, leader=A):
     request = request_for.delete_records(TOPIC, offset, timeout_ms=5000)
-    return (await ask(cluster, A, request, DeleteRecordsResponse)).topics[0].partitions[0]
+    return (await ask(cluster, leader, request, DeleteRecordsResponse)).topics[0].partitions[0]
 
 
 async def start_offset_after_power_loss(cluster, node_id, seed=1):
@@ -91,6 +92,20 @@ def test_a_deletion_that_cannot_be_written_fails_and_succeeds_when_repeated():
         cluster.node(A).disk.fail_next("rename", errno.EMFILE, "log-start-offset-checkpoint")
         assert (await delete(cluster)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
         assert (await delete(cluster)).low_watermark == START
+        assert await start_offset_after_power_loss(cluster, A) == START
+
+    run(story)
+
+
+def test_a_former_leader_stores_its_start_offset_before_it_reports_it_to_the_next_leader():
+    async def story(cluster):
+        await filled(cluster)
+        cluster.node(A).disk.fail_next("rename", errno.EMFILE, "log-start-offset-checkpoint")
+        assert (await delete(cluster)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+        await reassign(cluster, A, [B, A])
+        await elect(cluster, A, ElectionType.PREFERRED)
+        await led(cluster, B, by=B)
+        assert (await delete(cluster, leader=B)).low_watermark == START
         assert await start_offset_after_power_loss(cluster, A) == START
 
     run(story)
