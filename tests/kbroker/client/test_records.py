@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.client.errors import BrokerError, ClientError
+from kbroker.client.record_json.forms import GivenRecord
 from kbroker.client.records.partitioner import partition_for_key
 from kbroker.client.records.producer import Producer
 from kbroker.client.records.reading import BEGINNING, END, ConsumedRecord, Reader, offsets_for
@@ -170,3 +171,52 @@ async def test_records_produced_with_acks_0_or_1_are_read_back(acks: int) -> Non
         producer.send(NOW_MS, None, b"x")
         await producer.flush()
         assert len(await read_all(cluster, "t", 1)) == 1
+
+
+def mixed_records(count):
+    rng = random.Random(1)
+    return [
+        GivenRecord(
+            rng.choice([None, None, b"%d" % number]),
+            rng.choice([None, b"v" * rng.randrange(300)]),
+            rng.choice([[], [("h", b"%d" % number)]]),
+            rng.choice([None, NOW_MS - rng.randrange(10_000)]),
+            rng.choice([None, None, None, 1]),
+        )
+        for number in range(count)
+    ]
+
+
+async def test_a_written_chunk_is_stored_like_its_records_sent_one_by_one():
+    records = mixed_records(200)
+    async with cluster_of(TopicSpec("a", 3), TopicSpec("b", 3)) as (cluster, _):
+        whole, single = (Producer(cluster, t, random.Random(1), batch_bytes=280) for t in "ab")
+        await whole.start()
+        await whole.write(records, NOW_MS)
+        await single.start()
+        for key, value, headers, timestamp_ms, partition, _ in records:
+            single.send(timestamp_ms or NOW_MS, key, value, headers, partition)
+        await single.flush()
+        stored = [
+            {(r.partition, r.offset): (r.timestamp_ms, r.key, r.value, r.headers) for r in found}
+            for found in [await read_all(cluster, topic, len(records)) for topic in "ab"]
+        ]
+    assert stored[0] == stored[1]
+    assert len(stored[0]) == len(records)
+
+
+async def test_a_chunk_that_is_larger_than_the_buffer_is_flushed_in_parts():
+    class Watched(Producer):
+        async def flush(self):
+            flushed.append(self.buffered_bytes)
+            await super().flush()
+
+    flushed = []
+    records = [GivenRecord(None, b"%03d" % each * 30, [], None, None) for each in range(100)]
+    async with cluster_of(TopicSpec("t", 1)) as (cluster, _):
+        producer = Watched(cluster, "t", random.Random(1), batch_bytes=500)
+        await producer.start()
+        await producer.write(records, NOW_MS, buffered_bytes_max=1000)
+        stored = await read_all(cluster, "t", len(records))
+    assert max(flushed) < 1500
+    assert [each.value for each in stored] == [each.value for each in records]
