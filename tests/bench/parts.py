@@ -262,6 +262,18 @@ PARTS = {
         ),
         page=CONTRIBUTORS_PAGE,
     ),
+    "wide": Part(
+        "A figure is the broker's CPU, without that of Java's compiler. The brokers take turns, "
+        "after three runs to warm up. Half of the topics have a retention of their own, and the "
+        "request asks for synonyms. The consumer is librdkafka, which has no fetch session. The "
+        "compacted records have 170 B.",
+        (
+            _row("wide.configs", "DescribeConfigs of 500 topics", "CPU-ms", 0, ratio=1),
+            _row("wide.fetch", "a record to a consumer of 1,000 partitions", "CPU-ms", 1, ratio=1),
+            _row("wide.keys", "compact a million different keys", "CPU-s", 1, ratio=1),
+        ),
+        page=CONTRIBUTORS_PAGE,
+    ),
     "transactions": Part(
         "A small transaction has one record in each of two partitions. The large ones follow a GB "
         "of the same to warm up. The compacted log has 1 KB records with 100,000 keys. kbroker's "

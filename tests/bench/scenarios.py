@@ -31,6 +31,7 @@ from tests.bench import (
     tls,
     transactions,
     web,
+    wide,
 )
 from tests.bench.consumer_group import idle_members
 from tests.bench.exchanges import small_requests
@@ -192,6 +193,7 @@ SCENARIOS = (
 COMPARISONS: dict[str, Callable[[list[Column], Path, Sizes], Results]] = {
     "producers": cells.compare,
     "syncing": syncing.compare,
+    "wide": wide.compare,
     "image": image,
     "libraries": libraries.starts,
     "failover": clusters.pauses,
