@@ -121,8 +121,9 @@ def differing_keys(folder: Path, node: Node) -> set[str]:
     """Run the page's comparison of brokers 1 and 4, and return the keys of Kafka that it prints."""
     tool = shlex.join(apache.tool_command("configs", flags=apache.SHORT_RUN))
     script = PAGE["compare"].replace("bin/kafka-configs.sh", tool)
-    printed = shell(script.replace("127.0.0.1:9102", node.bootstrap), folder, check=True).stdout
-    return set(re.findall(r"^\s*(?!kbroker\.)(\S+?)=", printed, re.M))
+    ran = shell(script.replace("127.0.0.1:9102", node.bootstrap), folder)
+    assert ran.returncode == 0, ran.stderr
+    return set(re.findall(r"^\s*(?!kbroker\.)(\S+?)=", ran.stdout, re.M))
 
 
 @pytest.mark.full
