@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING, Final, Literal
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-Kind = Literal["connection", "batch", "registry", "retention", "timeout", "topic", "test"]
+Kind = Literal[
+    "connection", "batch", "registry", "retention", "timeout", "topic", "test", "fault rule"
+]
 
 # A broker's tasks inherit it, so each of the brokers in one process has its own.
 LISTENER: Final[

@@ -50,6 +50,10 @@ def _read_text(disk: Disk, path: str) -> str | None:
         content = disk.read_file(path)
     except FileNotFoundError:
         return None
+    return _decode(path, content)
+
+
+def _decode(path: str, content: bytes) -> str:
     try:
         return content.decode()
     except UnicodeDecodeError:
@@ -64,7 +68,10 @@ def _read_entries(disk: Disk, path: str, parse: Callable[[str], Entry]) -> list[
 
     `parse` must raise ValueError for a malformed line.
     """
-    text = _read_text(disk, path) or ""
+    return _parse_entries(path, _read_text(disk, path) or "", parse)
+
+
+def _parse_entries(path: str, text: str, parse: Callable[[str], Entry]) -> list[Entry]:
     lines = text.splitlines()
     if not lines:
         return []
@@ -110,6 +117,11 @@ def _parse_offset(line: str) -> tuple[Partition, int]:
 def read_offsets(disk: Disk, path: str) -> dict[Partition, int]:
     """Read an offset checkpoint."""
     return dict(_read_entries(disk, path, _parse_offset))
+
+
+def parse_offsets(path: str, content: bytes) -> dict[Partition, int]:
+    """Parse the copy of an offset checkpoint. Raises CorruptFile."""
+    return dict(_parse_entries(path, _decode(path, content), _parse_offset))
 
 
 def write_offsets(

@@ -163,6 +163,11 @@ class Activity:
         elif entry.api == "JoinGroup" or body.get("member_epoch") == 0:
             self.subscriptions[body["group_id"]].update(subscription(entry, body))
             is_change = True
+        # A leave before the test explains an empty group only if no member was seen after it.
+        leave = self.leaves.get(group or "")
+        is_stale = leave is not None and leave is not entry and leave.time_s < self.began_s
+        if is_stale and not entry.errors and (body.get("member_id") or entry.api == "JoinGroup"):
+            del self.leaves[body["group_id"]]
         match entry.api:
             case "Produce":
                 self._produce(entry, body)

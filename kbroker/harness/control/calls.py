@@ -237,6 +237,9 @@ class HubCalls(Protocol):
     async def hold(self, *, rule: int, hit: int) -> None:
         """Wait until a held request is released."""
 
+    async def carry_out(self, *, operation: str, arguments: Fields) -> None:
+        """Run a test operation as the effect of a fault rule."""
+
     async def provoke(self, *, facts: tuple[Any, ...]) -> Fields | None:
         """Return the fault rule that a drill, or else chaos mode, picks for a request, or None."""
 

@@ -66,7 +66,7 @@ class History:
         events.append(event._replace(text=cut(event.text, TEXT_MAX)))
 
     def add_operation(
-        self, name: str, given: Fields, began_s: float, outcome: Fields | Exception
+        self, name: str, given: Fields, began_s: float, outcome: Fields | Exception, by: Kind
     ) -> None:
         """Add an operation that has ended, without its secrets."""
         if name in _UNLISTED:
@@ -83,7 +83,7 @@ class History:
             text += f": fault rule {outcome['id']}"
         # A change precedes its effects, and a wait follows what it has waited for.
         time_s = time.time() if name.startswith("wait.") else began_s
-        event = Event(time_s, "test", text, given.get("topic"), given.get("group"), found=found)
+        event = Event(time_s, by, text, given.get("topic"), given.get("group"), found=found)
         if isinstance(outcome, Exception):
             self.add(event._replace(has_failed=True), name)
         else:

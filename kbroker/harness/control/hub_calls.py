@@ -9,6 +9,7 @@ from kbroker.common.failures import Failure
 from .calls import HubCalls
 from .history import Event
 from .hub import Modes
+from .operations import perform
 
 if TYPE_CHECKING:
     from .hub import Hub
@@ -46,6 +47,9 @@ class NodeServer(HubCalls):
     async def hold(self, *, rule: int, hit: int) -> None:
         if counted := self._hub.rules.by_id.get(rule):
             await counted.wait_released(hit)
+
+    async def carry_out(self, *, operation: str, arguments: Fields) -> None:
+        await perform(self._hub, operation, arguments, by="fault rule")
 
     async def provoke(self, *, facts: tuple[Any, ...]) -> Fields | None:
         hub, rule = self._hub, None

@@ -13,7 +13,7 @@ from kbroker.compat.kit import frames, request_for, waiting
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.harness.control import journal, state_report
-from kbroker.testing import broker
+from kbroker.testing import WaitTimeout, broker
 from kbroker.testing.report import sections
 from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
@@ -184,6 +184,28 @@ def test_a_member_that_has_left_during_the_test_is_named_also_after_its_return(k
         assert line(kafka, "g: ") == "g: Stable, 1 member, for t"
 
 
+def test_an_earlier_leave_does_not_explain_a_group_that_has_had_members_since(kafka, monkeypatch):
+    settings = Clients(kafka).consumer_config("g", enable_auto_commit=False)
+    with closing(Consumer(settings)) as consumer:
+        consumer.subscribe(["t"])
+        waiting.until(lambda: consumer.poll(0.01) or consumer.assignment())
+    commit(kafka, "g", 0)
+    begin_test(monkeypatch)
+    kafka.produce("t", ["a"])
+    assert line(kafka, "g: ").endswith(" s ago, before this test), for t")
+    keys = {"session_timeout_ms": 60_000, "protocols": [JoinGroupRequestProtocol("a")]}
+    joined = ask(kafka, JoinGroupRequest(group_id="g", protocol_type="p", **keys), 0)
+    kafka.evict("g", joined.member_id)
+    assert line(kafka, "Group g") == "Group g: Empty, 0 members, lag 1: 1 in t-0"
+
+
+def test_a_node_that_an_earlier_test_may_have_killed_is_not_blamed_on_this_one(kafka, monkeypatch):
+    kafka.kill()
+    assert report(kafka)[0] == "Node 1 was killed by the test."
+    begin_test(monkeypatch)
+    assert report(kafka)[0] == "Node 1 was killed."
+
+
 def test_a_member_that_has_disconnected_is_called_gone(kafka, monkeypatch):
     load_coordinator(kafka)
     keys = {"group_id": "g", "protocol_type": "p", "session_timeout_ms": 60_000}
@@ -270,6 +292,20 @@ def test_a_consumer_that_starts_at_latest_has_skipped_the_records_of_this_test(k
             "lag 3: 3 in t-0 (no commit, 1 from before this test); it skipped 2 records of this "
             "test by starting at the latest offset"
         )
+
+
+def test_a_skip_is_not_blamed_on_another_group_with_the_same_client_id(kafka):
+    kafka.produce("t", ["a"])
+    keys = kafka.client_settings() | {"enable.auto.commit": False}
+    with closing(Consumer(keys | {"group.id": "skips"})) as late:
+        late.subscribe(["t"])
+        waiting.until(lambda: late.poll(0.01) or kafka.requests(api="Fetch"))
+        with closing(Consumer(keys | {"group.id": "g", "auto.offset.reset": "earliest"})) as early:
+            early.subscribe(["t"])
+            assert early.poll(TIMEOUT_S).value() == b"a"
+            assert line(kafka, "Group g").endswith("lag 1: 1 in t-0 (no commit)")
+            with pytest.raises(WaitTimeout, match=r"1 in t-0 \(no commit\)\.$"):
+                kafka.wait.group("g", lag=0, timeout=1)
 
 
 def test_a_consumer_that_looks_up_the_end_and_begins_earlier_has_skipped_nothing(kafka):

@@ -205,6 +205,38 @@ def test_fetches_claim_no_markers_no_deleted_records_and_no_dropped_start(fail, 
     ]
 
 
+def test_no_next_record_is_named_after_a_commit_that_is_aborted_or_below_the_log_start(fail):
+    with broker(["t:2"], settings=SMALL) as kafka:
+        for index in (0, 1):
+            kafka.produce("t", [b"a", b"b", b"c"], partition=index)
+        with closing(Consumer(kafka.client_settings() | {"group.id": "g"})) as consumer:
+            offsets = [TopicPartition("t", 0, 1), TopicPartition("t", 1, 1)]
+            consumer.commit(offsets=offsets, asynchronous=False)
+            producer = Producer(kafka.client_settings() | {"transactional.id": "x"})
+            producer.init_transactions(TIMEOUT_S)
+            producer.begin_transaction()
+            group = consumer.consumer_group_metadata()
+            producer.send_offsets_to_transaction([TopicPartition("t", 1, 2)], group, TIMEOUT_S)
+            producer.abort_transaction(TIMEOUT_S)
+        kafka.delete_records("t", partition=0, before=2)
+        _, rows = fail(kafka)
+    assert [(each.text, each.samples) for each in rows if each.samples] == [
+        ("committed t-1 for group g: offset 1", ["the next record is 1: key null, value b"])
+    ]
+
+
+def test_an_eviction_by_a_fault_rule_is_not_shown_as_an_operation_of_the_test(fail):
+    with broker(["t:1"], settings=SMALL) as kafka:
+        rule = kafka.faults.add(api="SyncGroup", evict=True, count=1)
+        with closing(Consumer(kafka.client_settings() | {"group.id": "g"})) as consumer:
+            consumer.subscribe(["t"])
+            waiting.until(lambda: consumer.poll(0.01) or consumer.assignment())
+        assert rule.hits == 1
+        _, rows = fail(kafka)
+    evictions = [(each.kind, each.who) for each in rows if each.text.startswith("evict(")]
+    assert evictions == [("broker", "fault rule")]
+
+
 def test_a_fetch_has_no_end_if_compaction_has_shrunk_its_batches(fail):
     with broker(["t:1:cleanup.policy=compact"], settings=SMALL) as kafka:
         first = batch(b"x" * 500)

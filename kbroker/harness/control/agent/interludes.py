@@ -55,7 +55,11 @@ async def move_away(call_hub: Call, api: str, target: Target, ctx: RequestContex
 async def _perform(call_hub: Call, name: str, arguments: Fields, ctx: RequestContext) -> None:
     """Run a test operation, by its name in `OPERATIONS`, for a limited time."""
     with trio.move_on_after(OPERATION_S_MAX):
-        await _until_stopping(ctx, name, lambda: call_hub(name, arguments))
+        await _until_stopping(
+            ctx,
+            name,
+            lambda: ask_hub(call_hub, HubCalls.carry_out, operation=name, arguments=arguments),
+        )
 
 
 async def _until_stopping(

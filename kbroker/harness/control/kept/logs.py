@@ -7,6 +7,7 @@ from collections import defaultdict
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from kbroker.storage.checkpoint.checkpoint_files import LOG_START_OFFSET_CHECKPOINT, parse_offsets
 from kbroker.storage.errors import StorageError
 from kbroker.storage.file_names import LOG
 from kbroker.storage.record import any_format
@@ -28,12 +29,24 @@ class Logs:
     def __init__(self, files: Files) -> None:
         """Take the files of an archive, in which all replicas of a partition are equal."""
         self._segments: dict[str, dict[str, bytes]] = defaultdict(dict)
+        self._starts: dict[str, list[int]] = defaultdict(list)  # as each replica has saved it
         self._batches: dict[str, list[Batch]] = {}
         self._aborted: dict[str, set[int]] = {}  # the last offsets of such batches
         for path, content in files.items():
             if content and path.endswith(LOG):
                 *_, partition, name = path.split("/")
                 self._segments[partition][name] = content
+            elif content and path.endswith(LOG_START_OFFSET_CHECKPOINT):
+                with suppress(StorageError):  # `kbroker open` ignores a damaged checkpoint too
+                    for (topic, index), offset in parse_offsets(path, content).items():
+                        self._starts[f"{topic}-{index}"].append(offset)
+
+    def start_offset(self, partition: str) -> int:
+        """Return the log start offset. After DeleteRecords, it can be in a segment's middle."""
+        return max([self._first_segment(partition), *self._starts[partition]])
+
+    def _first_segment(self, partition: str) -> int:
+        return int(min(self._segments[partition], default="0").removesuffix(LOG))
 
     def extent(self, partition: str, offset: int, end: int, size_bytes: int) -> tuple[int, int]:
         """Return the end offset of so many bytes of batches, at least one, and their records.
@@ -41,7 +54,7 @@ class Logs:
         The end offset is `offset` if the log no longer has that.
         """
         reached, count = offset, 0
-        if offset < int(min(self._segments[partition], default="0").removesuffix(LOG)):
+        if offset < self._first_segment(partition):
             return reached, count  # the size would be that of later batches
         for first, header, _ in self._between(partition, offset, end):
             size_bytes -= header.size_bytes

@@ -18,7 +18,7 @@ from kbroker.harness.control.record_texts import decode_fields, record_text
 from kbroker.harness.control.targets import Filter
 
 from .logs import Logs
-from .steps import Action, Requests, Step
+from .steps import Action, Outcome, Requests, Step
 from .story import NUMBER_MAX, ROWS_MAX, SAMPLES_MAX, Row, Story, checked_story
 
 if TYPE_CHECKING:
@@ -116,7 +116,7 @@ def _topic_text(topic: TopicArgument) -> str:
 
 
 def _step_of(event: Event, *, is_resolved: bool = False) -> Step:
-    who = event.kind if event.kind in ("test", "registry") else "broker"
+    who = event.kind if event.kind in ("test", "registry", "fault rule") else "broker"
     text = _REFUSALS.get(event.kind, "") + event.text + " (resolved later)" * is_resolved
     # An event has no other fields: its text is the operation with its arguments, or a message.
     step = Step(Action.EVENT, text, event.topic, group=event.group, values=event.text)
@@ -171,7 +171,8 @@ def _samples(steps: list[Step], start: int, logs: Logs) -> list[list[Record]]:
 
     A group's last commit gets the next record, which is often the one that its consumer failed on.
     """
-    last_commits = {(e.group, e.topic, e.partition): e for e in steps if e.commits}
+    stored = (each for each in steps if each.commits and each.outcome in (None, Outcome.COMMITTED))
+    last_commits = {(each.group, each.topic, each.partition): each for each in stored}
     samples, spans = [], dict[str, list[range]]()
     for number, step in enumerate(steps):
         if number == start:
@@ -179,7 +180,9 @@ def _samples(steps: list[Step], start: int, logs: Logs) -> list[list[Record]]:
         records: list[Record] = []
         partition = f"{step.topic}-{step.partition}"
         if step.topic and last_commits.get((step.group, step.topic, step.partition)) is step:
-            records += islice(logs.records(partition, step.commits[-1], NUMBER_MAX), 1)
+            # Below the log's start, the consumer's auto.offset.reset decides what comes next.
+            if step.commits[-1] >= logs.start_offset(partition):
+                records += islice(logs.records(partition, step.commits[-1], NUMBER_MAX), 1)
         elif step.span and step.records:
             earlier = spans.setdefault(partition, [])
             found = islice(logs.records(partition, step.span.start, step.span.stop), SAMPLES_MAX)

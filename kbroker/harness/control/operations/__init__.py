@@ -11,6 +11,7 @@ from typing import Final
 import trio
 
 from kbroker.client.errors import ClientError
+from kbroker.common.events import Kind
 from kbroker.harness.control import results
 from kbroker.harness.control.errors import ControlError, unknown
 from kbroker.harness.control.hub import Hub
@@ -142,7 +143,7 @@ _OF_ALL_NODES: Final = (
 )
 
 
-async def perform(hub: Hub, name: str, arguments: Fields) -> Fields:
+async def perform(hub: Hub, name: str, arguments: Fields, *, by: Kind = "test") -> Fields:
     """Check the arguments and carry out an operation. Raises ControlError."""
     if name not in OPERATIONS:
         raise unknown("operation", name, OPERATIONS)
@@ -152,9 +153,9 @@ async def perform(hub: Hub, name: str, arguments: Fields) -> Fields:
     try:
         result = await _carry_out(hub, name, given)
     except ControlError as error:
-        hub.history.add_operation(name, chosen, began_s, error)
+        hub.history.add_operation(name, chosen, began_s, error, by)
         raise
-    hub.history.add_operation(name, chosen, began_s, result)
+    hub.history.add_operation(name, chosen, began_s, result, by)
     return result
 
 
