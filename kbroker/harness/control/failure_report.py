@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from contextlib import suppress
 from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
@@ -13,6 +14,7 @@ from kbroker.client.errors import ClientError
 from kbroker.common.text import printable
 
 from .activity import Activity, activity_of, blamed, client_name, rules_text
+from .calls import Calls
 from .errors import ControlError
 from .operations.requests import find_entries
 from .state_report import FEW_MAX, LINES_MAX, State, first_of, titled
@@ -45,7 +47,9 @@ async def report_lines(
     """
     entries: list[Entry] = []
     warnings = ["The requests of clients are not known: a node did not respond."]
+    ends: dict[tuple[bytes, int], int] = {}
     with trio.move_on_after(JOURNAL_PATIENCE_S):
+        ends = await _end_offsets(hub)
         # A node's response follows its earlier events, so the history is complete too.
         entries, warnings = await find_entries(hub, Filter(), since_s=began_s)
     test = await activity_of(entries, hub.history, began_s)
@@ -55,7 +59,7 @@ async def report_lines(
     async def read(part: Callable[[State], Awaitable[list[str]]]) -> list[str]:
         await hub.check_majority()
         async with hub.client() as cluster:
-            return await part(State(hub, cluster, test, is_complete=not warnings))
+            return await part(State(hub, cluster, test, ends, is_complete=not warnings))
 
     parts = {
         "nodes": partial(_nodes, hub, test),
@@ -93,6 +97,16 @@ async def report_lines(
         *(_hints(hub, test, check_option) if has_failed else ()),
     ]
     return list(map(printable, lines))
+
+
+async def _end_offsets(hub: Hub) -> dict[tuple[bytes, int], int]:
+    """Return where the logs end now. Clients may go on writing while the report is made."""
+    ends: dict[tuple[bytes, int], int] = {}
+    for node in hub.select(None):
+        with suppress(ControlError):  # it does not run
+            for where, end in (await node.ask(Calls.end_offsets)).items():
+                ends[where] = max(end, ends.get(where, 0))
+    return ends
 
 
 async def absent_nodes(hub: Hub) -> dict[int, str]:

@@ -80,11 +80,22 @@ def _name(where: TopicPartition) -> str:
 
 
 class State:
-    """Describes topics and groups. `is_complete` says that the journal has all of this test."""
+    """Describes topics and groups. `is_complete` says that the journal has all of this test.
 
-    def __init__(self, hub: Hub, cluster: Cluster, test: Activity, *, is_complete: bool) -> None:
+    `ends` are the logs' end offsets before the journal was read. It may know nothing beyond them.
+    """
+
+    def __init__(
+        self,
+        hub: Hub,
+        cluster: Cluster,
+        test: Activity,
+        ends: dict[tuple[bytes, int], int],
+        *,
+        is_complete: bool,
+    ) -> None:
         self._hub, self._cluster, self._test = hub, cluster, test
-        self._is_complete = is_complete
+        self._ends, self._is_complete = ends, is_complete
         self._read: dict[str, dict[TopicPartition, Contents] | str] = {}
 
     async def topics(self) -> list[str]:
@@ -153,9 +164,13 @@ class State:
         # The journal lacks the writes to topics such as _schemas and __consumer_offsets.
         return self._is_complete and topic not in self._test.undated and not topic.startswith("_")
 
+    def _known_end(self, where: TopicPartition) -> int:
+        return self._ends.get((self._cluster.topics[where[0]].topic_id, where[1]), 0)
+
     def _first_own_offset(self, where: TopicPartition) -> int:
         is_split = self._test.is_shared and self._is_dated(where[0])
-        return self._test.first_offsets.get(where, NO_OFFSET) if is_split else 0
+        first = min(self._test.first_offsets.get(where, NO_OFFSET), self._known_end(where))
+        return first if is_split else 0
 
     def _note_fetches(
         self, where: TopicPartition, part: Contents, readers: dict[str, _Reader]
@@ -164,7 +179,9 @@ class State:
         test, stable = self._test, part.stable_offset
         is_known = self._is_complete and test.has_all_fetches
         first = test.first_offsets.get(where, part.end_offset) if is_known else part.end_offset
-        unfetched = set(part.between(range(first, part.end_offset)))
+        known_end = self._known_end(where)
+        unfetched = set(part.between(range(first, known_end)))
+        is_known &= not part.between(range(known_end, part.end_offset))
         starts = Counter((e.client_id, e.connection_id, e.offset) for e in test.fetches[where])
         totals = Counter((e.client_id, e.offset) for e in test.fetches[where])
         # A consumer that retries a record repeats the same fetch thousands of times.

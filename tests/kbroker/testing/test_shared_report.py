@@ -7,12 +7,14 @@ from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 import pytest
+import trio
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from kbroker.compat.kit import frames, request_for, waiting
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.harness.control import journal, state_report
+from kbroker.harness.control import failure_report, journal, state_report
+from kbroker.harness.control.activity import activity_of
 from kbroker.testing import WaitTimeout, broker
 from kbroker.testing.report import sections
 from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -370,6 +372,34 @@ def test_only_the_record_that_a_paused_listener_has_fetched_is_marked_so(kafka):
         "    t-0 at 1 (not fetched by any client): key null, value unread",
         "    kbroker fetched 1 record",
     ]
+
+
+def test_a_record_that_arrives_during_the_report_is_neither_unfetched_nor_earlier(monkeypatch):
+    def go_on():
+        for topic in ("t", "other"):
+            write(kafka, batch(b"late"), topic)
+        fetch(kafka, 1)
+
+    async def after_the_journal(*arguments):
+        await trio.to_thread.run_sync(go_on)
+        return await activity_of(*arguments)
+
+    with broker(["t:1", "other:1"], settings=SMALL, in_process=True) as kafka:
+        kafka.produce("other", ["old"])
+        begin_test(monkeypatch)
+        look_up(kafka, "other")
+        write(kafka, batch(b"a"))
+        fetch(kafka, 0)
+        monkeypatch.setattr(failure_report, "activity_of", after_the_journal)
+        assert report(kafka)[:7] == [
+            "Topics:",
+            "  t: 2 records",
+            "    t-0 at 0 (fetched by kbroker): key k, value a",
+            "    t-0 at 1: key k, value late",
+            "    kbroker fetched at least 1 record",
+            "  other: 1 record in this test, and 1 from before it",
+            "    other-0 at 1: key k, value late",
+        ]
 
 
 @pytest.mark.kafka(topics=["t:1:cleanup.policy=compact"], settings=SMALL)
