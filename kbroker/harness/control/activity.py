@@ -84,6 +84,7 @@ class Activity:
         self.commits: dict[str, dict[Partition, int]] = defaultdict(dict)
         self.leaves: dict[str, Entry] = {}  # the last of each group
         self.heard_s: dict[str, float] = {}  # by member id; infinite while a request waits
+        self.client_ids: dict[str, str] = {}  # by member id
         self.skips: dict[tuple[str, Partition], Skip] = {}  # by the connection that fetches
         self.resolved = _resolved(entries)
         # By group and client id, the time of the first request that names the group.
@@ -156,6 +157,7 @@ class Activity:
             self._clients_s[each].setdefault(client_name(entry), time_s)
         if body.get("member_id") and "transactional_id" not in body:
             self.heard_s[body["member_id"]] = entry.ended_s or inf
+            self.client_ids.setdefault(body["member_id"], client_name(entry))
         if entry.api == "LeaveGroup" or body.get("member_epoch", 0) < 0:
             is_change = True
             if entry.was_carried_out or (entry.outcome == "done" and not entry.errors):

@@ -22,7 +22,7 @@ async def wait_until(missing: Callable[[], Awaitable[str | None]], limit_s: floa
     """Poll until `missing` returns None. Raises WaitTimeout with the last reason it returned."""
     deadline = trio.current_time() + limit_s
     pause_s = POLL_MIN_S
-    reason: str | None = "no leader or coordinator has responded"
+    reason: str | None = "a leader or coordinator has not responded"
     with trio.move_on_after(max(limit_s, LOOK_S)) as scope:
         while (reason := await missing()) is not None:
             scope.deadline = deadline

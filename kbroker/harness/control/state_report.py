@@ -253,8 +253,7 @@ class State:
 
     async def groups(self) -> list[str]:
         test, cluster = self._test, self._cluster
-        known = (await ask_all(await self._hub.running(), Calls.assigned)).values()
-        gone = {key[1] for of_node in known for key, each in of_node.items() if each is None}
+        known = await ask_all(await self._hub.running(), Calls.assigned)
         listed = [each for each in await list_groups(cluster) if each.type in DESCRIBED_TYPES]
         written = {topic for topic, _ in test.first_offsets}
         unfetched = {where for where in test.first_offsets if not test.fetches[where]}
@@ -273,6 +272,13 @@ class State:
                 is_used = is_own or (is_reader and (group.members or has_changed))
                 (used if is_used else idle).append(group)
         used, idle = used[:LINES_MAX], idle[:LINES_MAX]
+        # A member that follows its coordinator closes its connection to the former one.
+        gone = {
+            member
+            for group in (*used, *idle)
+            for (name, member), each in known.get(group.coordinator, {}).items()
+            if name == group.group_id and each is None
+        }
         lines = []
         for group in used:
             lines.append(f"Group {self._heading(group, gone)}, {await self._lag(group)}")
@@ -303,13 +309,18 @@ class State:
         for member in group.members:
             assigned = ", ".join(map(_name, member.partitions))
             absence = self._absence(member, gone)
-            yield f"{member.client_id}: {assigned or nothing}{absence and f' ({absence})'}"
+            yield f"{self._client_id(member)}: {assigned or nothing}{absence and f' ({absence})'}"
+
+    def _client_id(self, member: GroupMember) -> str:
+        # A classic group keeps the client id of a static member's first instance.
+        return self._test.client_ids.get(member.member_id, member.client_id)
 
     def _absence(self, member: GroupMember, gone: set[str]) -> str:
         test, now_s = self._test, time.time()
         heard_s = test.heard_s.get(member.member_id, now_s)
         # Heartbeats are seconds apart, so a record of this test may have ended the member.
-        has_fetched = any(e.client_id == member.client_id for e in chain(*test.fetches.values()))
+        client_id = self._client_id(member)
+        has_fetched = any(e.client_id == client_id for e in chain(*test.fetches.values()))
         ago = self._ago(heard_s, is_of_test=has_fetched)
         last = f"; the coordinator last heard from it {ago}" if heard_s < now_s else ""
         if member.member_id in gone:

@@ -224,6 +224,38 @@ def test_a_member_that_has_disconnected_is_called_gone(kafka, monkeypatch):
     assert line(kafka, "kbroker:").endswith(" s ago)")
 
 
+def test_a_member_that_has_followed_its_coordinator_is_not_called_gone(kafka_cluster):
+    kafka = kafka_cluster
+    with closing(Consumer(Clients(kafka).consumer_config("g"))) as consumer:
+        consumer.subscribe(["t"])
+        waiting.until(lambda: consumer.poll(0.01) or consumer.assignment())
+        old = kafka.groups()["g"].coordinator
+        kafka.move_coordinator("g", to=(new := old % 3 + 1))
+        waiting.until(lambda: consumer.poll(0.01) or kafka.requests(api="Heartbeat", node=new))
+        assert line(kafka, "Group g") == "Group g: Stable, 1 member, lag 0"
+
+
+def test_a_static_member_has_the_client_id_of_its_latest_instance(kafka):
+    settings = Clients(kafka).consumer_config("g") | {"group.instance.id": "pod"}
+    for name in ("one", "two"):
+        with closing(Consumer(settings | {"client.id": name})) as consumer:
+            consumer.subscribe(["t"])
+            waiting.until(lambda: consumer.poll(0.01) or consumer.assignment())
+            assert f"  {name}: t-0" in report(kafka)
+
+
+def test_a_wait_for_a_lag_names_the_partition_without_a_leader(kafka_cluster):
+    kafka = kafka_cluster
+    create(kafka.nodes[0], "solo")
+    with closing(Consumer(Clients(kafka).consumer_config("g"))) as consumer:
+        consumer.subscribe(["solo"])
+        waiting.until(lambda: consumer.poll(0.01) or consumer.assignment())
+        kafka.stop(kafka.wait.leader("solo", 0))
+        kafka.wait.group("g", members=1)
+        with pytest.raises(WaitTimeout, match="solo-0 has no leader"):
+            kafka.wait.group("g", lag=0, timeout=2)
+
+
 def test_a_connected_member_is_called_silent_only_after_a_while(monkeypatch):
     with broker(["t:1"], settings=SMALL, in_process=True) as kafka, Clients(kafka) as clients:
         clients.consume("g", "t", heartbeat_interval_ms=30_000)

@@ -276,6 +276,9 @@ async def _lag_beyond(
     if not group.partitions:
         return f"{name} has neither assigned partitions nor committed offsets", []
     partitions = await partitions_of_group(cluster, group)
+    for topic, index in partitions:
+        if not cluster.has_leader(topic, index):
+            return f"{topic}-{index} has no leader", []
     if reason := await why_undecided(cluster, partitions):
         return reason, []
     lags = await find_lags(cluster, group, partitions)
