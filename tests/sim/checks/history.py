@@ -58,7 +58,7 @@ class History:
         self.ever_destroyed: set[Record] = set()
         self.ever_flipped: set[Record] = set()  # batches in which a fault has flipped a bit
         self.has_lost = False  # clients may miss a committed record, within a `Limit`
-        self.has_started_over = False  # a replica, at a later offset than it had reached
+        self.started_over: set[int] = set()  # nodes, at a later offset than they had reached
         self.start_offset = self.end_offset = 0
         config = self.config = model.configs.first(partition.topic, partition.log.config)
         # The segments of internal topics are so large that only their age can finish them.

@@ -258,7 +258,8 @@ class Replicas(Observer):
         if (found := self._in(node, directory)) is None:
             return
         history, replica = found
-        history.has_started_over |= place is not None and place.removeprefix(PREFIX) in STARTS_OVER
+        if place is not None and place.removeprefix(PREFIX) in STARTS_OVER:
+            history.started_over.add(node.id)
         if operation in REMOVALS:
             self._look(history)
             if place == PREFIX + DROPPED_COPY and history.state:
@@ -458,10 +459,11 @@ class Replicas(Observer):
             if key in self.histories and not self.histories[key].is_whole:
                 continue  # a marker may be lost
             start = max(each.log_start_offset for _, each in replicas)
-            if key in self.histories and self.histories[key].has_started_over:
-                opened = [_open_transactions(each) for _, each in replicas]
-                if any(offset < start for each in opened for offset in each.values()):
-                    continue  # as in Apache Kafka, that replica knows no earlier transaction
+            opened = [_open_transactions(each) for _, each in replicas]
+            if key in self.histories and any(at < start for each in opened for at in each.values()):
+                # As in Apache Kafka, a replica that has started over knows no earlier transaction.
+                excused = self.histories[key].started_over
+                replicas = [each for each in replicas if each[0].id not in excused] or replicas[:1]
             (first_node, first), *others = replicas
             expected = self._transactions(first, start)
             for node, partition in others:
