@@ -39,6 +39,8 @@ DEFAULTS = {
     # Accept future timestamps: a test may have set its clock ahead.
     "log.message.timestamp.after.max.ms": str(2**63 - 1),
 }
+# Before a key, this marks a default that a test library adds to the user's settings.
+LIBRARY_DEFAULT = "kbroker.test.default."
 
 
 def is_strict(settings: Mapping[str, str]) -> bool:
@@ -59,7 +61,10 @@ def with_test_defaults(settings: Mapping[str, str]) -> dict[str, str]:
     if is_strict(settings):
         bounded.add("log.message.timestamp.after.max.ms")
     defaults = {key: value for key, value in DEFAULTS.items() if key not in bounded}
-    return of_release(defaults, settings) | dict(settings)
+    given = {key: text for key, text in settings.items() if not key.startswith(LIBRARY_DEFAULT)}
+    for key in sorted(settings.keys() - given.keys()):
+        defaults[key.removeprefix(LIBRARY_DEFAULT)] = settings[key]
+    return of_release(defaults, settings) | given
 
 
 def broker_settings(

@@ -53,6 +53,11 @@ SASL_CLIENT = (
     *("security.protocol=SASL_PLAINTEXT", "sasl.mechanism=PLAIN"),
     f"sasl.jaas.config={LOGIN};",
 )
+# For the JVM. Without `sasl.jaas.config`, brokers and clients find their logins in this file.
+SYSTEM_PROPERTIES = (
+    "-Djava.security.auth.login.config=src/test/resources/jaas.conf",
+    "-Dapp.password=secret",
+)
 
 SHAPES = {
     "NoAttributes": on_both(),
@@ -82,6 +87,14 @@ SHAPES = {
     "ListenerNamesAlone": on_4("", PROTOCOLS, *NAMES),
     "Sasl": on_4("", EXTERNAL, *NAMES, *SASL, client=SASL_CLIENT),
     "SaslWithoutListeners": on_4("", *SASL, client=SASL_CLIENT),
+    "JaasFileWithTheListenersSection": on_4("", *SASL[:3], client=SASL_CLIENT),
+    "JaasFileWithTheServersSection": on_3(
+        "",
+        "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT",
+        "inter.broker.listener.name=PLAINTEXT",
+        *SASL[1:3],
+        client=SASL_CLIENT[:2],
+    ),
     "LogDir": on_both(ORDERS, "log.dir=target/embedded"),
     "TheSameLogDirAndAPort": on_both("ports = PORT1", "log.dir=target/embedded", ports="PORT1"),
     "LogDirs": on_both(ORDERS, "log.dirs=target/embedded"),

@@ -9,7 +9,7 @@ import pytest
 
 from kbroker import __version__
 from kbroker.compat.kit.ports import free_ports
-from tests.interop.libraries.embedded_shapes import BOOT_3, BOOT_4, SHAPES
+from tests.interop.libraries.embedded_shapes import BOOT_3, BOOT_4, SHAPES, SYSTEM_PROPERTIES
 from tests.interop.libraries.java_projects import build_together, copy_project
 from tests.interop.libraries.pages import block
 
@@ -139,10 +139,11 @@ def write_project(folder, head, dependencies, files):
         (folder / name).write_text(text)
 
 
-def run_tests(folder, classes):
+def run_tests(folder, classes, *options):
     """Run the classes of each project in one JVM, with the library from this checkout."""
     shutil.rmtree(copy_project("library", folder / "library") / "src" / "test")
-    return build_together(folder, f"-Dtest={classes}", "-Dsurefire.failIfNoSpecifiedTests=false")
+    options += (f"-Dtest={classes}", "-Dsurefire.failIfNoSpecifiedTests=false")
+    return build_together(folder, *options)
 
 
 def source_of(name, shape, broker):
@@ -178,7 +179,7 @@ def test_clients_see_the_same_on_both_brokers_for_each_shape_of_the_annotation(b
     dependencies += ["org.springframework.kafka:spring-kafka-test"]
     write_project(tmp_path / "shapes", BOOT.format(boot), dependencies, files)
 
-    run_tests(tmp_path, "*OnSpring,*OnKBroker")
+    run_tests(tmp_path, "*OnSpring,*OnKBroker", *SYSTEM_PROPERTIES)
 
     for name, shape in shapes.items():
         springs, ours = (

@@ -33,9 +33,10 @@ final class BrokerProperties {
         var listeners = new Listeners(keys);
         listeners.fitBroker(port);
         REPLICAS.forEach(key -> keys.putIfAbsent(key, "1"));
-        if (listeners.hasController()) { // only then does a broker wait for others, and Kafka 3.9 lacks these keys
-            SHARE_REPLICAS.forEach(key -> keys.putIfAbsent(key, "1"));
+        if (listeners.hasController()) { // only then does a broker wait for others
+            SHARE_REPLICAS.forEach(key -> keys.put("kbroker.test.default." + key, "1")); // Kafka 3.9 lacks them
         }
+        addJvmSecurity(keys, listeners);
         return keys;
     }
 
@@ -43,8 +44,19 @@ final class BrokerProperties {
     static Map<String, String> ofCluster(Map<String, String> properties) {
         Map<String, String> keys = common(properties);
         IDS.forEach(keys::remove);
-        new Listeners(keys).fitCluster();
+        var listeners = new Listeners(keys);
+        listeners.fitCluster();
+        addJvmSecurity(keys, listeners);
         return keys;
+    }
+
+    /** Spring's broker runs in the test's JVM, and so reads its system properties. */
+    private static void addJvmSecurity(Map<String, String> keys, Listeners listeners) {
+        if (listeners.usesSasl()) {
+            keys.computeIfAbsent("kbroker.jaas.file", key -> Jaas.file(listeners.jaasSections()).orElse(null));
+            keys.computeIfAbsent("kbroker.oauthbearer.allowed.urls",
+                    key -> System.getProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls"));
+        }
     }
 
     private static Map<String, String> common(Map<String, String> properties) {

@@ -8,6 +8,7 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 
 /**
  * Rewrites the keys about listeners in a map of broker properties.
@@ -25,11 +26,13 @@ final class Listeners {
     private static final String PLAINTEXT = "PLAINTEXT";
     private static final String EXTERNAL = "EXTERNAL";
     private static final String CONTROLLER = "CONTROLLER";
+    private static final String JAAS_SECTION = "KafkaServer";
 
     private final Map<String, String> keys;
     private final List<String> all;
     private final List<String> ofClients;
     private final String controllerName;
+    private final Map<String, String> formerNames = new LinkedHashMap<>();
 
     Listeners(Map<String, String> keys) {
         this.keys = keys;
@@ -40,6 +43,18 @@ final class Listeners {
 
     boolean hasController() {
         return ofClients.size() < all.size();
+    }
+
+    boolean usesSasl() {
+        Map<String, String> protocols = protocols();
+        return names().anyMatch(name -> protocols.getOrDefault(name, name).toUpperCase(Locale.ROOT).contains("SASL_"));
+    }
+
+    /** Returns the sections of a JAAS file that the listeners may use, each with the name that the user gave it. */
+    Map<String, String> jaasSections() {
+        var sections = new LinkedHashMap<>(Map.of(JAAS_SECTION, JAAS_SECTION));
+        names().forEach(name -> sections.put(sectionOf(name), sectionOf(formerNames.getOrDefault(name, name))));
+        return sections;
     }
 
     /** Returns the port of the listener whose address Spring gives to clients, or 0. */
@@ -113,6 +128,7 @@ final class Listeners {
     }
 
     private void rename(String from, String to) {
+        formerNames.put(to, from);
         Map<String, String> protocols = protocols();
         if (protocols.containsKey(from)) {
             protocols.put(to, protocols.remove(from));
@@ -130,6 +146,10 @@ final class Listeners {
                 keys.put(prefixOf(to) + key.substring(prefixOf(from).length()), keys.remove(key));
             }
         }
+    }
+
+    private Stream<String> names() {
+        return keys.containsKey(KEY) ? entries(KEY).stream().map(Listeners::nameOf) : Stream.of(PLAINTEXT, CONTROLLER);
     }
 
     private Optional<String> named(String name) {
@@ -151,6 +171,10 @@ final class Listeners {
 
     private static String nameOf(String entry) {
         return entry.split(":", 2)[0].strip().toUpperCase(Locale.ROOT);
+    }
+
+    private static String sectionOf(String name) {
+        return name.toLowerCase(Locale.ROOT) + "." + JAAS_SECTION;
     }
 
     private static String prefixOf(String name) {
