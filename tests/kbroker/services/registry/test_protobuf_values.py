@@ -250,3 +250,49 @@ def test_a_message_that_the_schema_lacks_is_refused():
     assert found == "the schema has no message B, but A, E, p."
     found = refusal("PROTOBUF", 'syntax = "proto3"; enum E { A = 0; }', {})
     assert found == "the schema has no message."
+
+
+REQUIRED = """syntax = "proto2";
+    import "google/protobuf/any.proto";
+    import "google/protobuf/struct.proto";
+    message M {
+      map<int32, int32> counts = 1; optional Item one = 2; repeated Item many = 3;
+      map<string, Item> named = 4; optional google.protobuf.Any any = 5; optional Null nulls = 6;
+    }
+    message Item { required int32 item_id = 1; optional int32 size = 2; }
+    message Null {
+      required google.protobuf.Value a = 1; required google.protobuf.NullValue b = 2;
+    }"""
+
+
+@pytest.mark.parametrize(
+    ("value", "place"),
+    [
+        ({"one": {}}, "one.item_id"),
+        ({"one": {"itemId": None}}, "one.item_id"),
+        ({"many": [{"itemId": 0}, {}]}, "many[1].item_id"),
+        ({"named": {"a": {"item_id": 1}, "b": {}}}, "named.b.item_id"),
+        ({"any": {"@type": "a/M", "counts": {"1": 1}, "many": [{}]}}, "any.many[0].item_id"),
+        ({"nulls": {"a": None}}, "nulls.b"),
+    ],
+)
+def test_a_required_field_that_is_missing_after_a_map_is_named(value, place):
+    problem = refusal("PROTOBUF", REQUIRED, {"counts": {"1": 1}} | value)
+    assert problem == f"the field {place} is required."
+
+
+def test_null_sets_a_required_field_that_can_store_it():
+    payload = encode("PROTOBUF", REQUIRED, {"nulls": {"a": None, "b": None}})
+    assert payload == b"\0" + b"\x32\6" + b"\x0a\2\x08\0" + b"\x10\0"
+
+
+def test_a_wrong_field_beside_a_required_one_is_named():
+    value = {"one": {"item_id": 1, "size": 2**31}}
+    assert refusal("PROTOBUF", REQUIRED, value).startswith("the field one.size is not valid")
+
+
+def test_a_required_field_that_a_schema_adds_to_a_well_known_type_is_demanded():
+    schema = """syntax = "proto2"; package google.protobuf;
+        message Duration { optional int64 seconds = 1; optional int32 nanos = 2; required M m = 3; }
+        message M {}"""
+    assert refusal("PROTOBUF", schema, '"1s"') == "it lacks a required field."

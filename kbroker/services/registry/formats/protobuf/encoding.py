@@ -2,6 +2,7 @@
 
 The library converts the value. A walk before it counts the cost, which the library cannot be
 stopped for, and refuses what the library would let through, such as a field that is given twice.
+It also finds a required field that is missing: the library can crash the process when it names one.
 
 Unlike in Java's JsonFormat, a string field refuses numbers and booleans, and a field that is not
 repeated refuses lists. Whole numbers are never rounded, except in Struct and Value, which store
@@ -56,6 +57,7 @@ class MessageWriter:
         self._count = count
         # By descriptor and name: each field, with the method that checks its value.
         self._fields: dict[Any, dict[str, tuple[Any, Callable[[Any, object, Path], object]]]] = {}
+        self._required: dict[Any, list[Any]] = {}  # by descriptor
 
     def encode(self, descriptor: Any, value: object) -> bytes:
         """Return the serialized message. Raises Misfit or TooCostly."""
@@ -64,15 +66,15 @@ class MessageWriter:
             message = self._parse(descriptor, prepared)
         except _ERRORS as error:
             raise self._located(descriptor, prepared, None, error) from error
-        if missing := message.FindInitializationErrors():
-            raise Misfit((None, missing[0]), "is required")
+        if not message.IsInitialized():  # a schema can declare a well-known type anew
+            raise Misfit(None, "lacks a required field")
         return bytes(message.SerializeToString(deterministic=True))
 
     def _parse(self, descriptor: Any, value: object) -> Any:
         message = GetMessageClass(descriptor)()
         return json_format.ParseDict(value, message, descriptor_pool=self._pool)
 
-    def _message(self, descriptor: Any, value: object, path: Path) -> object:
+    def _message(self, descriptor: Any, value: object, path: Path, is_part: bool = False) -> object:
         """Check the structure of a message, and return it with the types that the library takes."""
         self._count(descriptor)
         spend(len(descriptor.fields) // 4)  # the library indexes the fields for each message
@@ -81,24 +83,28 @@ class MessageWriter:
                 return scalar(descriptor.fields_by_name["value"], value, path)
             if _SPECIAL.fullmatch(descriptor.full_name):
                 return special(descriptor.name, value, path)
+            self._required[descriptor] = [f for f in descriptor.fields if _has_label(f, "required")]
             named = _fields_by_name(descriptor).items()
             fields = self._fields[descriptor] = {n: (f, self._checker(f)) for n, f in named}
         if not isinstance(value, dict):
             raise must_be(path, "an object", value)
         if descriptor.full_name == _ANY and value:
             return self._packed(value, path)
-        prepared, numbers = {}, set()
+        prepared, given = {}, {}
         for name, member in value.items():
             if name in fields:
                 field, check = fields[name]
-                if field.number in numbers:  # by its name and in camel case
+                if field.number in given:  # by its name and in camel case
                     raise Misfit((path, name), "is given twice")
-                numbers.add(field.number)
+                given[field.number] = member is not None or _stores_null(field)
             elif (field := self._extension(name)) is not None:
                 check = self._checker(field)
             else:
                 raise UnknownField(path, name, [each.name for each in descriptor.fields])
             prepared[name] = None if member is None else check(field, member, (path, name))
+        for field in () if is_part else self._required[descriptor]:
+            if not given.get(field.number):
+                raise Misfit((path, field.name), "is required")
         return prepared
 
     def _extension(self, name: str) -> Any:
@@ -125,7 +131,7 @@ class MessageWriter:
     def _checker(self, field: Any) -> Callable[[Any, object, Path], object]:
         if _map_value(field) is not None:
             return self._map
-        return self._list if _is_repeated(field) else self._item
+        return self._list if _has_label(field, "repeated") else self._item
 
     def _list(self, field: Any, value: object, path: Path) -> object:
         if not isinstance(value, list):
@@ -158,11 +164,11 @@ class MessageWriter:
             parts: list[tuple[Path, Any, Any]] = [((path, name), member, member)]
             if member and _map_value(field) is not None:
                 parts = [(((path, name), key), {key: v}, v) for key, v in member.items()]
-            elif member and _is_repeated(field):
+            elif member and _has_label(field, "repeated"):
                 parts = [(((path, name), index), [v], v) for index, v in enumerate(member)]
             for place, alone, item in parts:
                 try:
-                    self._message(descriptor, {name: alone}, path)  # counts the second parsing
+                    self._message(descriptor, {name: alone}, path, is_part=True)  # for its cost
                     self._parse(descriptor, {name: alone})
                 except TooCostly:
                     return _refusal(path, error)
@@ -184,10 +190,15 @@ def _fields_by_name(descriptor: Any) -> dict[str, Any]:
     return {each.name: each for each in fields} | {each.json_name: each for each in fields}
 
 
-def _is_repeated(field: Any) -> bool:
-    if hasattr(field, "is_repeated"):  # in place of `label` since Protobuf 6
-        return bool(field.is_repeated)
-    return bool(field.label == field.LABEL_REPEATED)
+def _has_label(field: Any, label: str) -> bool:
+    if hasattr(field, f"is_{label}"):  # in place of `label` since Protobuf 6
+        return bool(getattr(field, f"is_{label}"))
+    return bool(field.label == getattr(field, f"LABEL_{label.upper()}"))
+
+
+def _stores_null(field: Any) -> bool:
+    kind = field.message_type or field.enum_type
+    return bool(kind) and kind.full_name in ("google.protobuf.Value", "google.protobuf.NullValue")
 
 
 def _map_value(field: Any) -> Any:
