@@ -410,3 +410,9 @@ def test_an_array_of_records_that_double_without_bytes_is_refused():
         kind = record(f"R{number}", a=kind, b=f"R{number - 1}")
     with pytest.raises(ValueError, match="too complex"):
         decode("AVRO", array(kind), b"\2\0")
+
+
+def test_a_map_that_repeats_all_its_keys_is_not_too_complex():
+    entries = b"".join(b"\2\x08%04d\2\0" % (number % 1000) for number in range(2000))
+    decoded = decode("AVRO", {"type": "map", "values": ["int", "long"]}, entries + b"\0")
+    assert len(decoded.variant.branches) == 1000

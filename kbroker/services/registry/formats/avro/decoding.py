@@ -93,14 +93,15 @@ class Reader(Input):
         return items
 
     def _read_map(self, node: Type, path: Path) -> object:
-        item, items = node.members[0], {}
+        item, items, outer = node.members[0], {}, self._branches
+        branches: dict[str, dict[str, str]] = {}  # by key, since only a key's last value counts
         for _ in self._blocks():
-            if (key := self._read_string(node, path)) in items:  # the last value counts
-                place = pointer((path, key))
-                spend(len(self._branches) * (1 + len(place) // 512))
-                for each in [b for b in self._branches if f"{b}/".startswith(f"{place}/")]:
-                    del self._branches[each]
+            key = self._read_string(node, path)
+            self._branches = branches[key] = {}
             items[key] = _READ[item.kind](self, item, (path, key))
+        for each in branches.values():
+            outer |= each
+        self._branches = outer
         return items
 
     def _blocks(self) -> Iterator[None]:
