@@ -1,6 +1,9 @@
 """The keywords of JSON Schema that kbroker checks itself give the verdicts of the library's own."""
 
+import gc
 import json
+import tracemalloc
+import urllib.parse
 from decimal import Decimal
 
 import jsonschema
@@ -209,3 +212,51 @@ def test_a_subschema_that_two_dynamic_scopes_share_follows_each_of_them():
 def test_subschemas_beyond_those_that_are_kept_are_applied_too():
     schema = {"allOf": [{}] * 500 + [HAS_A]}
     assert [fits(schema, {"a": each}) for each in (1, "x") * 2] == [True, False] * 2
+
+
+LONG_ID = {"$schema": DRAFTS[-1], "$id": f"http://a/{'a' * 20_000}/root"}
+
+
+def test_a_dynamic_reference_costs_as_much_as_a_plain_one():
+    for keyword in ("$ref", "$dynamicRef"):
+        schema = LONG_ID | {"items": {keyword: "item"}, "$defs": {"item": {"$id": "item"}}}
+        with pytest.raises(UserError, match="too complex"):
+            encode("JSON", schema, [1] * 2000)
+
+
+def test_a_recursive_reference_pays_for_the_scopes_that_it_searches():
+    inner = {"$id": "inner", "$recursiveAnchor": True, "items": {"$recursiveRef": "#"}}
+    schema = LONG_ID | {"$schema": DRAFTS[-2], "$ref": "inner", "$defs": {"inner": inner}}
+    with pytest.raises(UserError, match="too complex"):
+        encode("JSON", schema, [1] * 2000)
+
+
+def many_long_uris():
+    parts = {"$id": "parts", "$defs": {f"d{n}": {} for n in range(400)}}
+    properties = {f"p{n}": {"$dynamicRef": f"parts#/$defs/d{n}"} for n in range(400)}
+    schema = LONG_ID | {"properties": properties, "$defs": {"parts": parts}}
+    return schema, [{name: 1} for name in properties]
+
+
+def many_scopes():
+    names = ("minimum", "minLength", "minItems", "minProperties")
+    shared = {"$id": "shared", "allOf": [dict.fromkeys(names, 0)] * 20}
+    scopes = [{"$id": f"s{n}", "$ref": "shared"} for n in range(60)]
+    schema = {"$schema": DRAFTS[-1], "$id": "http://a/", "allOf": scopes, "$defs": {"s": shared}}
+    return schema, [1, 1.5, '"a"', [], {}, True]
+
+
+@pytest.mark.parametrize("example", [many_long_uris, many_scopes])
+def test_a_schema_keeps_about_as_much_memory_as_the_cache_assumes(example):
+    schema, values = example()
+    encode("JSON", schema, 1)
+    tracemalloc.start()
+    try:
+        for value in values:
+            encode("JSON", schema, value)
+        urllib.parse.clear_cache()
+        gc.collect()
+        kept_bytes, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert kept_bytes < (64 << 10) + 64 * len(json.dumps(schema))

@@ -138,10 +138,8 @@ def _evaluated(validator: Subschema, schema: Any, value: Any) -> Iterator[tuple[
     for keyword in ("$ref", "$dynamicRef", "$recursiveRef"):
         if keyword in schema and keyword in validator.keywords:
             spend(3)
-            if keyword == "$recursiveRef":
-                there = validator.resolve_dynamic(None)
-            else:
-                there = validator.resolve(schema[keyword])
+            is_uri = keyword != "$recursiveRef"
+            there = validator.resolve(schema[keyword]) if is_uri else validator.resolve_recursive()
             yield from _evaluated(there, there.schema, value)
     for subschema, applies in _in_place(validator, schema, value):
         if applies is not False and isinstance(subschema, dict):

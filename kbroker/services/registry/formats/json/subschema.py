@@ -24,6 +24,9 @@ if TYPE_CHECKING:
 
     from .references import Scope
 
+# Estimates of a kept subschema's size, beside its URIs.
+_KEPT_BYTES: Final = 1024
+_KEPT_BYTES_PER_KEYWORD: Final = 512
 _CLASSES: Final[dict[str, tuple[type, ...]]] = {
     "null": (NoneType,),
     "boolean": (bool,),
@@ -40,14 +43,16 @@ class Document:
     """The keywords of a schema's draft, and the subschemas that are kept for the next value."""
 
     keywords: dict[str, Any]
-    kept_max: int  # references can reach a subschema in any number of dynamic scopes
+    room_bytes: int  # references can reach a subschema in any number of dynamic scopes
     kept: dict[Hashable, Subschema] = field(default_factory=dict)
 
     def subschema(self, schema: Any, scope: Scope) -> Subschema:
-        key = id(schema), scope.identity()
+        key = id(schema), (uris := scope.identity())
         if (found := self.kept.get(key)) is None:
             found = Subschema(self, schema, scope)
-            if key[1] is not None and len(self.kept) < self.kept_max:
+            if uris is not None and self.room_bytes > 0:
+                size = _KEPT_BYTES + _KEPT_BYTES_PER_KEYWORD * _length(schema)
+                self.room_bytes -= size + sum(map(len, uris))
                 self.kept[key], found.is_kept = found, True
         return found
 
@@ -79,6 +84,8 @@ class Subschema:
     ) -> Iterable[Any]:
         """Apply a schema within this one to the same value, or to its part at `path`."""
         if (child := self._children.get(id(schema))) is None:
+            if schema is True:  # it costs no step
+                return ()
             scope = self._scope if isinstance(schema, bool) else self._scope.enter_strictly(schema)
             child = self._document.subschema(schema, scope)
             if child.is_kept:
@@ -143,7 +150,7 @@ class Subschema:
         return self._document.subschema(child, self._scope.enter(child))
 
     def resolve(self, reference: str) -> Subschema:
-        """Return the target of a `$ref`. Raises ValueError if there is none."""
+        """Return the target of a `$ref` or a `$dynamicRef`. Raises ValueError if there is none."""
         if isinstance(reference, str) and (known := self._targets.get(reference)):
             spend(*known[1])
             return known[0]
@@ -153,10 +160,11 @@ class Subschema:
             self._targets[reference] = target, self._scope.cost_of(reference)
         return target
 
-    def resolve_dynamic(self, reference: str | None) -> Subschema:
-        """Return the target of a `$dynamicRef`, or with None, of `$recursiveRef`."""
-        resolver = self._scope.resolver
-        found = lookup_recursive_ref(resolver) if reference is None else resolver.lookup(reference)
+    def resolve_recursive(self) -> Subschema:
+        """Return the target of `$recursiveRef`, which is searched in each scope that led here."""
+        scopes = self._scope.resolver.dynamic_scope()
+        spend(sum(1 + len(uri) // 32 for uri, _ in scopes))
+        found = lookup_recursive_ref(self._scope.resolver)
         return self._document.subschema(found.contents, self._scope.at(found.resolver))
 
 

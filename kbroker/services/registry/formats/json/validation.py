@@ -33,9 +33,9 @@ if TYPE_CHECKING:
 
 PATTERNS_MAX: Final = 100  # that stay compiled
 _PATTERN_BYTES_MAX: Final = 1 << 20  # of a compiled pattern
-# Subschemas that are kept, within the size that the cache assumes for a parsed schema.
-_KEPT_MIN: Final = 64
-_TEXT_PER_KEPT: Final = 24
+# Room for the subschemas that are kept: the size that the cache assumes for a parsed schema.
+_ROOM_BYTES: Final = 64 << 10
+_ROOM_BYTES_PER_BYTE: Final = 64
 _CLASSES: Final = {4: "Draft4", 6: "Draft6", 7: "Draft7", 2019: "Draft201909", 2020: "Draft202012"}
 _UNCHECKED: Final = ("format", "contentEncoding", "contentMediaType", "contentSchema")
 # The library lets Python's own errors through when a schema has an unexpected shape.
@@ -60,8 +60,8 @@ class Validator:
         }
         unevaluated = doubts.check_unevaluated
         of_some_drafts = {
-            "$dynamicRef": lambda at, target, value, _: at.resolve_dynamic(target).errors(value),
-            "$recursiveRef": lambda at, _, value, __: at.resolve_dynamic(None).errors(value),
+            "$dynamicRef": keywords["$ref"],
+            "$recursiveRef": lambda at, _, value, __: at.resolve_recursive().errors(value),
             "anyOf": doubts.check_any_of,
             "contains": doubts.check_contains,
             "if": doubts.check_if,
@@ -72,8 +72,8 @@ class Validator:
         }
         keywords |= {name: check for name, check in of_some_drafts.items() if name in keywords}
         keywords |= dict.fromkeys(_UNCHECKED, unchecked)
-        kept_max = _KEPT_MIN + sum(map(len, texts)) // _TEXT_PER_KEPT
-        self._root = Document(keywords, kept_max).subschema(document, scope)
+        room_bytes = _ROOM_BYTES + _ROOM_BYTES_PER_BYTE * sum(map(len, texts))
+        self._root = Document(keywords, room_bytes).subschema(document, scope)
 
     def check(self, value: object) -> None:
         """Raise Misfit if the value is invalid, or ValueError if the schema cannot be applied."""
