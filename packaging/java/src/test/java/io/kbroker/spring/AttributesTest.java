@@ -14,6 +14,7 @@ import java.nio.file.Path;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import javax.security.auth.login.Configuration;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.common.config.ConfigResource;
 import org.junit.jupiter.api.Test;
@@ -66,6 +67,14 @@ class AttributesTest {
     }
 
     @Test
+    void anOlderReleaseGetsNoWarningAboutTheDefaultsOfInternalTopics() {
+        try (KBroker kafka = options(Map.of("release", "3.9"), EXTERNAL, "share.coordinator.threads=2").start()) {
+            assertTrue(kafka.report().lines().anyMatch(line -> line.endsWith("after 3.9: share.coordinator.threads")),
+                    kafka::report);
+        }
+    }
+
+    @Test
     void brokersWithTheSameLogDirectoryStartEmptyAndLeaveItAlone(@TempDir Path folder) throws Exception {
         Path own = Files.writeString(folder.resolve("notes.txt"), "mine");
         String path = folder.toString().replace('\\', '/');
@@ -103,6 +112,25 @@ class AttributesTest {
                         "kbroker.test.skip.unknown.keys", "true"),
                 BrokerProperties.ofCluster(Map.of("listeners", "SSL://localhost:0", "broker.id", "0",
                         "security.inter.broker.protocol", "SSL", "listener.name.ssl.ssl.client.auth", "required")));
+    }
+
+    @Test
+    void aClusterHasTheLoginsOfTheJvmsJaasFile(@TempDir Path folder) throws Exception {
+        String login = "org.apache.kafka.common.security.plain.PlainLoginModule required username=a password=b";
+        Path file = Files.writeString(folder.resolve("jaas"),
+                "external.KafkaServer { " + login + " user_a=b; }; KafkaClient { " + login + "; };");
+        System.setProperty("java.security.auth.login.config", file.toUri().toString());
+        Configuration.setConfiguration(null);
+        try (KBroker kafka = options(Map.of("count", 2),
+                        "listener.security.protocol.map=EXTERNAL:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+                        "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN").start();
+                var admin = Admin.create(Map.of("bootstrap.servers", kafka.bootstrap(),
+                        "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN"))) {
+            assertEquals(2, admin.describeCluster().nodes().get().size());
+        } finally {
+            System.clearProperty("java.security.auth.login.config");
+            Configuration.setConfiguration(null);
+        }
     }
 
     @Test
