@@ -285,22 +285,28 @@ class Cluster:
 
     async def coordinator(self, key: str, key_type: int = GROUP_COORDINATOR) -> int:
         """Return the id of the node that coordinates a group or a transactional id."""
-        known = self._coordinators.get((key_type, key))
-        if known is not None:
-            return known
-        kind = "group" if key_type == GROUP_COORDINATOR else "transactional id"
-        what = f"Cannot find the coordinator of {kind} {key!r}"
-        response = await self.ask_any(
-            FindCoordinatorRequest(key_type=key_type, coordinator_keys=[key]),
-            FindCoordinatorResponse,
-        )
-        for found in response.coordinators:
-            if found.key == key:
+        return (await self.coordinators([key], key_type))[key]
+
+    async def coordinators(
+        self, keys: Sequence[str], key_type: int = GROUP_COORDINATOR
+    ) -> dict[str, int]:
+        """Return the coordinator of each key. One request finds all that are not cached."""
+        known = {
+            k: self._coordinators[key_type, k] for k in keys if (key_type, k) in self._coordinators
+        }
+        if missing := [key for key in keys if key not in known]:
+            request = FindCoordinatorRequest(key_type=key_type, coordinator_keys=missing)
+            response = await self.ask_any(request, FindCoordinatorResponse)
+            by_key = {each.key: each for each in response.coordinators}
+            kind = "group" if key_type == GROUP_COORDINATOR else "transactional id"
+            for key in missing:
+                what = f"Cannot find the coordinator of {kind} {key!r}"
+                if (found := by_key.get(key)) is None:
+                    raise BrokerError(what, ErrorCode.COORDINATOR_NOT_AVAILABLE)
                 check(found.error_code, what, found.error_message)
                 self._addresses.setdefault(found.node_id, (found.host, found.port))
-                self._coordinators[key_type, key] = found.node_id
-                return found.node_id
-        raise BrokerError(what, ErrorCode.COORDINATOR_NOT_AVAILABLE)
+                known[key] = self._coordinators[key_type, key] = found.node_id
+        return known
 
     @property
     def node_ids(self) -> list[int]:

@@ -22,7 +22,7 @@ from kbroker.client.admin.groups import (
     SHARE_TYPE,
     STREAMS_TYPE,
     StreamsMember,
-    describe_group,
+    describe_groups,
     lags_without_commit,
 )
 from kbroker.common.inputs import UserError
@@ -75,8 +75,8 @@ async def _describe(cluster: Cluster, arguments: argparse.Namespace) -> None:
         listings = await chosen_groups(cluster, arguments)
         if arguments.all_groups:
             listings = [listing for listing in listings if listing.type in DESCRIBED_TYPES]
-        groups = [await describe_group(cluster, listing) for listing in listings]
-        shapes = [_shape(group, await lags_without_commit(cluster, group)) for group in groups]
+        groups = await describe_groups(cluster, listings)
+        shapes = list(map(_shape, groups, await lags_without_commit(cluster, groups)))
         if rates is not None:
             rates.add_to(shapes, trio.current_time())
         if arguments.state:

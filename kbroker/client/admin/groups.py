@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, cast
 
 from kbroker.client.errors import ClientError, check
 from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
@@ -36,12 +37,14 @@ from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocol
 from .share_offsets import share_progress, start_offsets
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from kbroker.client.cluster import Cluster, TopicPartition
     from kbroker.wire.messages.consumer_group_describe import DescribedGroup
+    from kbroker.wire.messages.offset_fetch import OffsetFetchResponseGroup
 
 MessageT = TypeVar("MessageT", bound=Message)
+NameT = TypeVar("NameT", str, tuple[str, int])
 
 CONSUMER_TYPE = "consumer"  # the groups of KIP-848; older brokers have only classic ones
 SHARE_TYPE = "share"
@@ -49,6 +52,7 @@ STREAMS_TYPE = "streams"
 CONSUMER_PROTOCOL = "consumer"
 DESCRIBED_TYPES = ("classic", CONSUMER_TYPE, SHARE_TYPE, STREAMS_TYPE, "")
 WITHOUT_MEMBERS = ("Empty", "Dead")  # states of a group
+GROUPS_PER_REQUEST = 20  # more would gain little, and each can have thousands of offsets
 _VERSION_BYTES = 2
 
 
@@ -139,7 +143,7 @@ async def find_groups(cluster: Cluster, names: Iterable[str]) -> dict[str, Group
     wanted = list(dict.fromkeys(names))
 
     async def listed() -> dict[str, GroupListing]:
-        coordinators = {name: await cluster.coordinator(name) for name in wanted}
+        coordinators = await cluster.coordinators(wanted)
         found: dict[str, GroupListing] = {}
         for node_id in sorted({*coordinators.values()}):
             found |= await _listed_by(cluster, node_id)
@@ -169,51 +173,100 @@ async def find_group(cluster: Cluster, group_id: str) -> GroupListing:
 
 async def describe_group(cluster: Cluster, listing: GroupListing) -> GroupDescription:
     """Return a group's members and lag. Raises ClientError if its type is unknown."""
-    group_id = listing.group_id
-    if listing.type not in DESCRIBED_TYPES:
-        raise ClientError(
-            f"Group {group_id!r} is a {listing.type} group. Groups of this type cannot be "
-            "described."
-        )
-    if listing.type == SHARE_TYPE:
-        return await cluster.retry(lambda: _describe_share(cluster, group_id))
-    if listing.type == CONSUMER_TYPE:
-        described = await cluster.retry(lambda: _describe_consumer(cluster, group_id))
-    elif listing.type == STREAMS_TYPE:
-        described = await cluster.retry(lambda: _describe_streams(cluster, group_id))
-    else:
-        described = await cluster.retry(lambda: _describe_classic(cluster, group_id))
-    committed = await committed_offsets(cluster, group_id)
-    owned = {partition for member in described.members for partition in member.partitions}
-    described.partitions = await _lags(cluster, committed, sorted(committed.keys() | owned))
+    return (await describe_groups(cluster, [listing]))[0]
+
+
+async def describe_groups(
+    cluster: Cluster, listings: Sequence[GroupListing]
+) -> list[GroupDescription]:
+    """Describe groups like `describe_group`, in their order. They share their requests.
+
+    A response is decoded without a pause, so what runs regularly beside a broker asks for one.
+    """
+    for each in listings:
+        if each.type not in DESCRIBED_TYPES:
+            raise ClientError(
+                f"Group {each.group_id!r} is a {each.type} group. Groups of this type cannot be "
+                "described."
+            )
+    described: list[GroupDescription] = []
+    for start in range(0, len(listings), GROUPS_PER_REQUEST):
+        batch = listings[start : start + GROUPS_PER_REQUEST]
+        groups = await cluster.retry(partial(_describe_members, cluster, batch))
+        described += groups
+        groups = [each for each in groups if each.type != SHARE_TYPE]
+        commits = await _fetch_commits(cluster, [each.group_id for each in groups])
+        positions = [
+            {where: None for member in each.members for where in member.partitions}
+            | {where: commit.offset for where, commit in commits[each.group_id].items()}
+            for each in groups
+        ]
+        for group, lags in zip(groups, await _lags(cluster, positions), strict=True):
+            group.partitions = lags
     return described
 
 
-async def lags_without_commit(cluster: Cluster, group: GroupDescription) -> list[PartitionLag]:
-    """List the partitions of a group's topics that have no commit, with all their records as lag.
+async def lags_without_commit(
+    cluster: Cluster, groups: Sequence[GroupDescription]
+) -> list[list[PartitionLag]]:
+    """List for each group its topics' partitions without a commit, with all their records as lag.
 
     A share group has no commits, so its list is empty.
     """
-    topics = group.all_topics
-    if group.type == SHARE_TYPE or not topics:
-        return []
-    await cluster.refresh(topics)
-    known = [cluster.topics[name] for name in topics if name in cluster.topics]
-    partitions = {(topic.name, each.index) for topic in known for each in topic.partitions}
-    partitions -= {(p.topic, p.partition) for p in group.partitions if p.committed is not None}
-    found = await leaders_offsets(cluster, dict.fromkeys(sorted(partitions), BEGINNING))
+    topics = [[] if each.type == SHARE_TYPE else each.all_topics for each in groups]
+    if any(topics):
+        await cluster.refresh(_union(topics))
+    unread = []
+    for group, names in zip(groups, topics, strict=True):
+        known = [cluster.topics[name] for name in names if name in cluster.topics]
+        committed = {(p.topic, p.partition) for p in group.partitions if p.committed is not None}
+        partitions = {(topic.name, each.index) for topic in known for each in topic.partitions}
+        unread.append(sorted(partitions - committed))
+    found = await leaders_offsets(cluster, dict.fromkeys(_union(unread), BEGINNING))
     starts = {where: each.offset for where, each in found.items()}
-    lags = await _lags(cluster, starts, sorted(partitions))
-    return [replace(each, committed=None) for each in lags]
+    lags = await _lags(cluster, [{where: starts.get(where) for where in each} for each in unread])
+    return [[replace(each, committed=None) for each in of_group] for of_group in lags]
 
 
-async def _describe_classic(cluster: Cluster, group_id: str) -> GroupDescription:
-    coordinator = await cluster.coordinator(group_id)
-    response = await cluster.ask(
-        coordinator, DescribeGroupsRequest(groups=[group_id]), DescribeGroupsResponse
-    )
-    (group,) = response.groups
-    check(group.error_code, f"Cannot describe group {group_id!r}", group.error_message)
+async def _describe_members(
+    cluster: Cluster, listings: Sequence[GroupListing]
+) -> list[GroupDescription]:
+    await cluster.coordinators([each.group_id for each in listings])  # for all types at once
+    found = {}
+    for kind in dict.fromkeys(each.type for each in listings):
+        request, response_class, describe = _KINDS.get(kind, _KINDS["classic"])
+        names = [each.group_id for each in listings if each.type == kind]
+        for node_id, group in await _ask_coordinators(cluster, names, request, response_class):
+            _check_described(group)
+            found[group.group_id] = await describe(cluster, node_id, group)
+    return [found[each.group_id] for each in listings]
+
+
+async def _ask_coordinators(
+    cluster: Cluster,
+    names: Sequence[str],
+    request: Callable[[list[str]], Message],
+    response_class: type[Any],
+) -> list[tuple[int, Any]]:
+    """Ask each coordinator about its groups, and return their entries with its id."""
+    coordinators = await cluster.coordinators(names)
+    found = []
+    for node_id in dict.fromkeys(coordinators.values()):
+        own = [name for name in coordinators if coordinators[name] == node_id]
+        response = await cluster.ask(node_id, request(own), response_class)
+        entries = {each.group_id: each for each in response.groups}
+        for name in own:
+            if name not in entries:
+                raise ClientError(f"Group {name!r}: the broker's response does not include it.")
+            found.append((node_id, entries[name]))
+    return found
+
+
+def _check_described(group: Any) -> None:
+    check(group.error_code, f"Cannot describe group {group.group_id!r}", group.error_message)
+
+
+async def _describe_classic(_: Cluster, coordinator: int, group: Any) -> GroupDescription:
     members = [
         GroupMember(
             member.member_id,
@@ -227,7 +280,7 @@ async def _describe_classic(cluster: Cluster, group_id: str) -> GroupDescription
         for member in group.members
     ]
     described = GroupDescription(
-        group_id, group.group_state, "classic", coordinator, group.protocol_data, members, []
+        group.group_id, group.group_state, "classic", coordinator, group.protocol_data, members, []
     )
     if group.protocol_type == CONSUMER_PROTOCOL:
         described.topics = _union(subscribed_topics(each.member_metadata) for each in group.members)
@@ -236,19 +289,12 @@ async def _describe_classic(cluster: Cluster, group_id: str) -> GroupDescription
 
 async def ask_consumer_group(cluster: Cluster, group_id: str) -> DescribedGroup:
     """Return the coordinator's full description of a group of KIP-848, without retries."""
-    response = await cluster.ask(
-        await cluster.coordinator(group_id),
-        ConsumerGroupDescribeRequest(group_ids=[group_id]),
-        ConsumerGroupDescribeResponse,
-    )
-    (group,) = response.groups
-    check(group.error_code, f"Cannot describe group {group_id!r}", group.error_message)
-    return group
+    ((_, group),) = await _ask_coordinators(cluster, [group_id], *_KINDS[CONSUMER_TYPE][:2])
+    _check_described(group)
+    return cast("DescribedGroup", group)
 
 
-async def _describe_consumer(cluster: Cluster, group_id: str) -> GroupDescription:
-    coordinator = await cluster.coordinator(group_id)
-    group = await ask_consumer_group(cluster, group_id)
+async def _describe_consumer(_: Cluster, coordinator: int, group: Any) -> GroupDescription:
     members = [
         GroupMember(
             member.member_id,
@@ -264,7 +310,7 @@ async def _describe_consumer(cluster: Cluster, group_id: str) -> GroupDescriptio
         for member in group.members
     ]
     return GroupDescription(
-        group_id,
+        group.group_id,
         group.group_state,
         CONSUMER_TYPE,
         coordinator,
@@ -277,12 +323,8 @@ async def _describe_consumer(cluster: Cluster, group_id: str) -> GroupDescriptio
     )
 
 
-async def _describe_share(cluster: Cluster, group_id: str) -> GroupDescription:
+async def _describe_share(cluster: Cluster, coordinator: int, group: Any) -> GroupDescription:
     """Describe a share group. Start offsets take the place of committed offsets."""
-    coordinator = await cluster.coordinator(group_id)
-    request = ShareGroupDescribeRequest(group_ids=[group_id])
-    (group,) = (await cluster.ask(coordinator, request, ShareGroupDescribeResponse)).groups
-    check(group.error_code, f"Cannot describe group {group_id!r}", group.error_message)
     members = []
     for each in group.members:
         topics = each.assignment.topic_partitions
@@ -290,14 +332,14 @@ async def _describe_share(cluster: Cluster, group_id: str) -> GroupDescription:
         members.append(
             GroupMember(each.member_id, None, each.client_id, each.client_host, assigned)
         )
-    progress = await share_progress(cluster, group_id)
-    lags = await _lags(cluster, start_offsets(progress), sorted(progress))
+    progress = await share_progress(cluster, group.group_id)
+    (lags,) = await _lags(cluster, [dict.fromkeys(progress) | start_offsets(progress)])
     for lag in lags:
         # Records above the start offset may be finished too, which only the broker knows.
         if (reported := progress[lag.topic, lag.partition].lag) is not None:
             lag.lag = reported
     return GroupDescription(
-        group_id,
+        group.group_id,
         group.group_state,
         SHARE_TYPE,
         coordinator,
@@ -309,11 +351,7 @@ async def _describe_share(cluster: Cluster, group_id: str) -> GroupDescription:
     )
 
 
-async def _describe_streams(cluster: Cluster, group_id: str) -> GroupDescription:
-    coordinator = await cluster.coordinator(group_id)
-    request = StreamsGroupDescribeRequest(group_ids=[group_id])
-    (group,) = (await cluster.ask(coordinator, request, StreamsGroupDescribeResponse)).groups
-    check(group.error_code, f"Cannot describe group {group_id!r}", group.error_message)
+async def _describe_streams(cluster: Cluster, coordinator: int, group: Any) -> GroupDescription:
     inputs = {
         each.subtopology_id: each.source_topics + [t.name for t in each.repartition_source_topics]
         for each in (group.topology and group.topology.subtopologies) or ()
@@ -339,7 +377,7 @@ async def _describe_streams(cluster: Cluster, group_id: str) -> GroupDescription
         )
     assignor = group.assignor_name or ""
     return GroupDescription(
-        group_id,
+        group.group_id,
         group.group_state,
         STREAMS_TYPE,
         coordinator,
@@ -351,8 +389,33 @@ async def _describe_streams(cluster: Cluster, group_id: str) -> GroupDescription
     )
 
 
-def _union(topics: Iterable[Iterable[str]]) -> list[str]:
-    return sorted({name for names in topics for name in names})
+# For each type: the request for some groups, its response, and what reads a group in that.
+_KINDS: Final = {
+    "classic": (
+        lambda names: DescribeGroupsRequest(groups=names),
+        DescribeGroupsResponse,
+        _describe_classic,
+    ),
+    CONSUMER_TYPE: (
+        lambda names: ConsumerGroupDescribeRequest(group_ids=names),
+        ConsumerGroupDescribeResponse,
+        _describe_consumer,
+    ),
+    SHARE_TYPE: (
+        lambda names: ShareGroupDescribeRequest(group_ids=names),
+        ShareGroupDescribeResponse,
+        _describe_share,
+    ),
+    STREAMS_TYPE: (
+        lambda names: StreamsGroupDescribeRequest(group_ids=names),
+        StreamsGroupDescribeResponse,
+        _describe_streams,
+    ),
+}
+
+
+def _union(groups: Iterable[Iterable[NameT]]) -> list[NameT]:
+    return sorted({name for names in groups for name in names})
 
 
 def _is_reconciled(group: Any) -> bool:
@@ -424,50 +487,55 @@ async def fetch_commits(
     cluster: Cluster, group_id: str, *, is_stable: bool = False
 ) -> dict[TopicPartition, Commit]:
     """Return the offsets of `committed_offsets` with their metadata."""
+    return (await _fetch_commits(cluster, [group_id], is_stable=is_stable))[group_id]
 
-    async def fetch() -> dict[TopicPartition, Commit]:
-        response = await cluster.ask(
-            await cluster.coordinator(group_id),
-            OffsetFetchRequest(
-                groups=[OffsetFetchRequestGroup(group_id=group_id, topics=None)],
-                require_stable=is_stable,
-            ),
-            OffsetFetchResponse,
-        )
-        offsets: dict[TopicPartition, Commit] = {}
-        for group in response.groups:
-            check(group.error_code, f"Cannot fetch the offsets of group {group_id!r}")
-            for topic in group.topics:
-                for partition in topic.partitions:
-                    check(partition.error_code, f"Cannot fetch the offsets of group {group_id!r}")
-                    if partition.committed_offset >= 0:
-                        offsets[topic.name, partition.partition_index] = Commit(
-                            partition.committed_offset,
-                            partition.metadata or "",
-                            partition.committed_leader_epoch,
-                        )
-        return offsets
+
+async def _fetch_commits(
+    cluster: Cluster, names: Sequence[str], *, is_stable: bool = False
+) -> dict[str, dict[TopicPartition, Commit]]:
+    def request(own: list[str]) -> Message:
+        groups = [OffsetFetchRequestGroup(group_id=name, topics=None) for name in own]
+        return OffsetFetchRequest(groups=groups, require_stable=is_stable)
+
+    async def fetch() -> dict[str, dict[TopicPartition, Commit]]:
+        found = await _ask_coordinators(cluster, names, request, OffsetFetchResponse)
+        return {group.group_id: _commits(group) for _, group in found}
 
     return await cluster.retry(fetch)
 
 
+def _commits(group: OffsetFetchResponseGroup) -> dict[TopicPartition, Commit]:
+    what = f"Cannot fetch the offsets of group {group.group_id!r}"
+    check(group.error_code, what)
+    offsets = {}
+    for topic in group.topics:
+        for each in topic.partitions:
+            check(each.error_code, what)
+            if each.committed_offset >= 0:
+                offsets[topic.name, each.partition_index] = Commit(
+                    each.committed_offset, each.metadata or "", each.committed_leader_epoch
+                )
+    return offsets
+
+
 async def _lags(
-    cluster: Cluster, committed: dict[TopicPartition, int], partitions: list[TopicPartition]
-) -> list[PartitionLag]:
-    if not partitions:
-        return []
-    await cluster.refresh(sorted({topic for topic, _ in partitions}))
+    cluster: Cluster, positions: Sequence[Mapping[TopicPartition, int | None]]
+) -> list[list[PartitionLag]]:
+    """Return the lags of each group from its offsets. The groups share the end offsets."""
+    if partitions := _union(positions):
+        await cluster.refresh(sorted({topic for topic, _ in partitions}))
     # Offsets of a deleted topic stay behind for a while.
-    alive = [
-        (topic, index)
+    alive = {
+        (topic, index): END
         for topic, index in partitions
         if topic in cluster.topics and index < len(cluster.topics[topic].partitions)
-    ]
-    ends = await leaders_offsets(cluster, dict.fromkeys(alive, END))
-    lags = []
-    for partition in alive:
-        end = ends[partition].offset if partition in ends else None
-        at = committed.get(partition)
-        lag = None if at is None or end is None else max(end - at, 0)
-        lags.append(PartitionLag(*partition, at, end, lag))
-    return lags
+    }
+    ends = await leaders_offsets(cluster, alive)
+
+    def lag_of(where: TopicPartition, at: int | None) -> PartitionLag:
+        end = ends[where].offset if where in ends else None
+        return PartitionLag(
+            *where, at, end, None if at is None or end is None else max(end - at, 0)
+        )
+
+    return [[lag_of(p, each[p]) for p in sorted(each) if p in alive] for each in positions]

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from kbroker.client.admin.groups import (
     CONSUMER_TYPE,
     ask_consumer_group,
-    describe_group,
+    describe_groups,
     fetch_commits,
     find_groups,
 )
@@ -49,8 +49,8 @@ async def describe(cluster: Cluster, options: Options) -> None:
                 f"org.apache.kafka.common.errors.GroupIdNotFoundException: Group {name} {problem}."
             )
     is_verbose = "verbose" in options
-    for name in names:
-        group = await describe_group(cluster, found[name])
+    for group in await describe_groups(cluster, [found[name] for name in names]):
+        name = group.group_id
         if group.state == "Empty":
             print(f"\nConsumer group '{name}' has no active members.", file=sys.stderr)
         elif group.state != "Stable":

@@ -23,10 +23,18 @@ class Links:
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
         self.streams: list[MemoryStream] = []
+        self.sent_count = 0  # of requests
 
     async def connect(self, host: str, port: int) -> MemoryStream:
         stream = await self._machine.network.connect(host, port)
         self.streams.append(stream)
+        send_all = stream.send_all
+
+        async def send_counted(request: bytes) -> None:
+            self.sent_count += 1
+            await send_all(request)
+
+        stream.send_all = send_counted
         return stream
 
     def cut(self) -> None:

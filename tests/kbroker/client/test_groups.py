@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from functools import partial
 
 import pytest
 import trio
@@ -10,8 +11,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kbroker.client import group_member
-from kbroker.client.admin.groups import assigned_partitions, describe_group, find_group, list_groups
-from kbroker.client.cluster import Cluster
+from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.groups import (
+    GROUPS_PER_REQUEST,
+    assigned_partitions,
+    describe_group,
+    describe_groups,
+    find_group,
+    lags_without_commit,
+    list_groups,
+)
+from kbroker.client.cluster import Cluster, connect
 from kbroker.client.errors import ClientError
 from kbroker.client.group_member import GroupConsumer, joined, range_shares
 from kbroker.client.records.producer import Producer
@@ -19,7 +29,7 @@ from kbroker.client.records.reading import BEGINNING, END, Reader
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.config.parsers.topic_spec import TopicSpec
 
-from .simulated_cluster import cluster_of
+from .simulated_cluster import ADDRESS, cluster_of
 
 
 async def write(cluster: Cluster, partition: int, count: int) -> None:
@@ -62,6 +72,27 @@ async def test_describing_a_group_shows_its_state_members_offsets_and_lag() -> N
         group = await describe_group(cluster, await find_group(cluster, "g"))
         assert (group.state, group.members) == ("Empty", [])
         assert [(p.partition, p.lag) for p in group.partitions] == [(0, 3)]
+
+
+async def test_many_groups_are_described_with_few_requests_and_each_has_its_own_lag() -> None:
+    count = 2 * GROUPS_PER_REQUEST + 1
+    async with cluster_of(TopicSpec("t", 2)) as (cluster, links):
+        await write(cluster, 0, count)
+        await write(cluster, 1, 2 * count)
+        for n in range(count):
+            await cluster.retry(partial(commit_offsets, cluster, f"g{n:03}", {("t", n % 2): n}))
+        listings = await list_groups(cluster)
+        async with connect([ADDRESS], links.connect) as fresh:
+            before = links.sent_count
+            groups = await describe_groups(fresh, listings)
+            unread = await lags_without_commit(fresh, groups)
+            # Each batch needs coordinators, members, commits, leaders and end offsets.
+            assert links.sent_count - before <= 3 * 5 + 4
+    ends = [count, 2 * count]
+    for n, (group, (other,)) in enumerate(zip(groups, unread, strict=True)):
+        assert group.group_id == f"g{n:03}"
+        assert [(p.partition, p.lag) for p in group.partitions] == [(n % 2, ends[n % 2] - n)]
+        assert (other.partition, other.committed, other.lag) == (1 - n % 2, None, ends[1 - n % 2])
 
 
 async def test_a_second_member_gets_half_of_the_partitions() -> None:

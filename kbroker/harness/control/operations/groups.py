@@ -13,6 +13,7 @@ from kbroker.client.admin.groups import (
     GroupListing,
     GroupMember,
     describe_group,
+    describe_groups,
     find_group,
     list_groups,
 )
@@ -50,7 +51,7 @@ async def describe(hub: Hub) -> Fields:
     await hub.check_majority()
     async with hub.client() as cluster:
         listed = [each for each in await list_groups(cluster) if each.type in DESCRIBED_TYPES]
-        return {"groups": [asdict(await describe_group(cluster, each)) for each in listed]}
+        return {"groups": list(map(asdict, await describe_groups(cluster, listed)))}
 
 
 async def evict(

@@ -39,7 +39,7 @@ async def describe_with_lag(cluster: Cluster, listing: GroupListing) -> GroupDes
     group = await describe_group(cluster, listing)
     if group.type == SHARE_TYPE:  # its lag comes from the broker
         return group
-    unread = await lags_without_commit(cluster, group)  # first, since it looks up the leaders
+    (unread,) = await lags_without_commit(cluster, [group])  # first, since it looks up the leaders
     rows = {(p.topic, p.partition): p for p in group.partitions if p.committed is not None}
     starts = await leaders_offsets(cluster, dict.fromkeys(rows, BEGINNING))
     for where, row in rows.items():
