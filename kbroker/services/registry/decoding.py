@@ -11,7 +11,9 @@ be used.
 from __future__ import annotations
 
 import json
-from contextlib import closing, suppress
+import time
+import weakref
+from contextlib import ExitStack, suppress
 from functools import lru_cache
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
@@ -45,6 +47,7 @@ from .subjects import context_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
+    from http.client import HTTPResponse
 
     from kbroker.client.record_json.forms import GivenRecord, SchemaName
 
@@ -56,6 +59,7 @@ if TYPE_CHECKING:
     from .store import Store
 
 TIMEOUT_S: Final = 30.0
+IDLE_MAX_S: Final = 5.0  # of a connection: a firewall may drop it later without telling
 RESPONSE_BYTES_MAX: Final = 8 * SCHEMA_BYTES_MAX
 FETCHED_BYTES_MAX: Final = 32 << 20
 DECODED_BYTES_MAX: Final = 256 << 20  # of one call of `decode_all_stored`
@@ -170,6 +174,9 @@ class Decoder:
         self._url = parts._replace(netloc=address)  # messages show it
         login = unquote_to_bytes(given) or login or configured_login()
         self._headers = {"Authorization": f"Basic {basic_credentials(login)}"} if login else {}
+        # Each with the time of its last use. At most as many as threads have asked at once.
+        self._idle: list[tuple[HTTPConnection, float]] = []
+        weakref.finalize(self, _close_all, self._idle)
         self.forget()
 
     def forget(self) -> None:
@@ -254,18 +261,46 @@ class Decoder:
 
     def request(self, method: str, path: str, body: object = None) -> tuple[int, object]:
         """Return the status and JSON of the registry's response. Blocks. Raises Unreachable."""
-        connect = HTTPSConnection if self._url.scheme == "https" else HTTPConnection
         content = None if body is None else json.dumps(body)
         headers = self._headers | ({"Content-Type": "application/json"} if content else {})
+
+        def send() -> HTTPResponse:
+            connection.request(method, self._url.path.rstrip("/") + path, content, headers)
+            return connection.getresponse()
+
         try:
-            with closing(connect(*self._address, timeout=TIMEOUT_S)) as connection:
-                connection.request(method, self._url.path.rstrip("/") + path, content, headers)
-                with connection.getresponse() as response:
+            connection = self._connection(IDLE_MAX_S if method == "GET" else 0)
+            with ExitStack() as unless_reusable:
+                unless_reusable.callback(connection.close)
+                is_kept = connection.sock is not None
+                try:
+                    response = send()
+                except OSError as error:
+                    if not is_kept or isinstance(error, TimeoutError):
+                        raise
+                    connection.close()  # the registry has closed it, and a GET can be repeated
+                    response = send()
+                with response:
                     if response.status == HTTPStatus.UNAUTHORIZED:
                         raise ValueError(f"it needs the right USER:PASSWORD in {LOGIN_VARIABLE}")
-                    return response.status, json.loads(response.read(RESPONSE_BYTES_MAX))
+                    found = json.loads(response.read(RESPONSE_BYTES_MAX))
+                    if response.isclosed():  # all of it was read
+                        unless_reusable.pop_all()
+                        self._idle.append((connection, time.monotonic()))
+                    return response.status, found
         except (OSError, HTTPException, ValueError) as error:
             raise self._unreachable(str(error)) from error
+
+    def _connection(self, idle_max_s: float) -> HTTPConnection:
+        """Return a connection that no other thread uses. If it is closed, a request opens it."""
+        try:
+            connection, used_s = self._idle.pop()
+        except IndexError:
+            connect = HTTPSConnection if self._url.scheme == "https" else HTTPConnection
+            return connect(*self._address, timeout=TIMEOUT_S)
+        if time.monotonic() - used_s >= idle_max_s:
+            connection.close()
+        return connection
 
     def _unreachable(self, reason: str) -> Unreachable:
         return Unreachable(f"Cannot use the registry at {self._url.geturl()}: {reason}.")
@@ -279,6 +314,11 @@ class Decoder:
         if status != HTTPStatus.OK or not isinstance(fields, dict):
             raise self._unreachable(f"HTTP {status}, {fields!r:.200}")
         return fields
+
+
+def _close_all(idle: list[tuple[HTTPConnection, float]]) -> None:
+    for connection, _ in idle:
+        connection.close()
 
 
 def _schema_of(fields: Fields) -> Schema:
