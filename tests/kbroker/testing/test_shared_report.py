@@ -393,6 +393,19 @@ def test_a_lag_that_is_too_large_to_count_is_a_limit(monkeypatch):
         kafka.produce("t", [ABORTED, "a"])
         commit(kafka, "g", 0)
         assert line(kafka, "Group g").endswith("lag up to 5: up to 5 in t-0")
+        kafka.delete_records("t", before=4)
+        assert line(kafka, "Group g").endswith("lag up to 1: up to 1 in t-0")
+
+
+def test_a_subscribed_topic_counts_for_the_lag_only_once_it_exists(kafka):
+    settings = kafka.client_settings() | {"group.id": "g", "group.protocol": "consumer"}
+    with closing(Consumer(settings)) as consumer:
+        consumer.subscribe(["t", "retry"])
+        waiting.until(lambda: (consumer.poll(0.01), consumer.assignment())[1])
+        kafka.wait.group("g", lag=0)
+        kafka.produce("retry", ["a"])
+        with pytest.raises(WaitTimeout, match=r"1 in retry-0 \(no commit\)"):
+            kafka.wait.group("g", lag=0, timeout=2)
 
 
 def test_only_the_record_that_a_paused_listener_has_fetched_is_marked_so(kafka):
@@ -481,6 +494,14 @@ def test_a_dead_letter_shows_its_exception_and_counts_the_headers_that_are_left_
     text = line(kafka, "t-0 at 0")
     assert "value null (4 bytes), header dlt-exception=Boom, header h0=x" in text
     assert text.endswith("header h6=x, and 3 more headers")
+
+
+def test_of_a_header_that_each_retry_has_repeated_the_last_value_is_shown(kafka):
+    headers = [("exception", b"%d" % number) for number in range(10)] + [("attempts", b"10")]
+    with Clients(kafka) as clients:
+        send(clients.producer(), "t", b"a", headers=headers)
+    text = line(kafka, "t-0 at 0")
+    assert text.endswith("header exception=9, header attempts=10, and 3 more headers")
 
 
 def test_a_fault_rule_that_an_earlier_test_has_left_is_called_so(kafka, monkeypatch):

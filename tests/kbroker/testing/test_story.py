@@ -167,6 +167,31 @@ def test_a_transaction_that_has_timed_out_is_aborted_and_an_open_one_has_no_end(
     ]
 
 
+def test_a_transaction_whose_commit_got_no_response_is_not_called_aborted(fail):
+    with broker(["t:1"], settings=SMALL) as kafka:
+        settings = kafka.client_settings() | {"transactional.id": "x"}
+        producer = Producer(settings)
+        producer.init_transactions(TIMEOUT_S)
+        producer.begin_transaction()
+        producer.produce("t", b"a")
+        assert producer.flush(TIMEOUT_S) == 0
+        kafka.pause()
+
+        def has_sent_commit(producer=producer):
+            with suppress(KafkaException):
+                producer.commit_transaction(0.1)
+            return kafka.requests(api="EndTxn")
+
+        waiting.until(has_sent_commit)
+        kafka.kill()
+        del producer, has_sent_commit
+        kafka.start()
+        Producer(settings).init_transactions(TIMEOUT_S)
+        _, rows = fail(kafka)
+    (text,) = (each.text for each in rows if each.kind == "write")
+    assert "(no end seen)" in text
+
+
 def test_the_timeline_marks_the_start_of_the_test_and_drops_earlier_rows_first(
     tmp_path, monkeypatch
 ):

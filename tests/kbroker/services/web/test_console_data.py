@@ -293,6 +293,10 @@ def test_a_users_credentials_are_set_and_deleted_by_mechanism(call):
     call("users.delete", user="alice", mechanism="SCRAM-SHA-256")
     assert column(call("users"), "user", "mechanism") == [("alice", "SCRAM-SHA-512")]
     assert call("users", search="bob")["rows"] == []
+    assert "existing" not in call(
+        "users.set", user="Alice", mechanism="SCRAM-SHA-512", password="p"
+    )
+    call("users.delete", user="Alice", mechanism="SCRAM-SHA-512")
 
 
 @pytest.mark.parametrize(
