@@ -416,3 +416,9 @@ def test_a_map_that_repeats_all_its_keys_is_not_too_complex():
     entries = b"".join(b"\2\x08%04d\2\0" % (number % 1000) for number in range(2000))
     decoded = decode("AVRO", {"type": "map", "values": ["int", "long"]}, entries + b"\0")
     assert len(decoded.variant.branches) == 1000
+
+
+@pytest.mark.parametrize(("precision", "text"), [(6, '"65"'), (7, '"\\u0000\\u0000A"')])
+def test_a_fixed_is_no_decimal_if_its_precision_leaves_no_room_for_the_sign(precision, text):
+    schema = {"type": "fixed", "name": "F", "size": 3, "logicalType": "decimal"}
+    assert decode("AVRO", schema | {"precision": precision}, b"\0\0A").text == text

@@ -260,3 +260,9 @@ def test_a_schema_keeps_about_as_much_memory_as_the_cache_assumes(example):
     finally:
         tracemalloc.stop()
     assert kept_bytes < (64 << 10) + 64 * len(json.dumps(schema))
+
+
+@pytest.mark.parametrize("draft", DRAFTS)
+def test_keywords_beside_a_reference_count_only_since_draft_2019(draft):
+    schema = {"$schema": draft, "$ref": "#/definitions/n", "definitions": {"n": NUMBER}}
+    assert fits(schema | {"minimum": 2}, 1) == (draft in DRAFTS[:3])

@@ -247,3 +247,12 @@ def test_a_decoder_keeps_the_schemas_that_it_has_fetched_up_to_a_size(monkeypatc
 def test_a_malformed_protobuf_record_is_refused_before_the_library_gets_it(content, expected):
     with pytest.raises(ValueError, match=expected):
         parse(Schema("PROTOBUF", f"{P3} message M {{ M m = 1; }}"), None).decode(b"\0" + content)
+
+
+def test_the_structure_of_a_version_is_forgotten_with_it(api):
+    api("PUT /config", compatibility="NONE")
+    assert [api.register("s", record(a=kind)) for kind in ("int", "string")] == [1, 2]
+    assert api.state._structures
+    api("DELETE /subjects/s")
+    api("DELETE /subjects/s?permanent=true")
+    assert not api.state._structures
