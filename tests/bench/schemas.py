@@ -25,43 +25,48 @@ if TYPE_CHECKING:
 
 PEER = Path(__file__).with_name("schema_peer.py")
 FEW_VERSIONS = 10
-STATES = ["NEW", "PAID", "SENT"]
+CHANNELS = ["WEB", "APP", "PHONE", "STORE"]
 AVRO = record(
     "shop.Order",
     id="long",
-    customer="string",
-    state={"type": "enum", "name": "State", "symbols": STATES},
-    total="double",
-    note=(["null", "string"], None),
-    items={"type": "array", "items": record("Item", sku="string", count="int")},
+    channel={"type": "enum", "name": "Channel", "symbols": CHANNELS},
+    paid="boolean",
+    discount=(["null", "double"], None),
+    address=record("Address", street="string", zip="string"),
+    tags={"type": "array", "items": "string"},
+    cents={"type": "map", "values": "int"},
 )
 JSON = {
+    "$schema": "https://json-schema.org/draft/2020-12/schema",
     "type": "object",
     "properties": {
-        "id": {"type": "integer", "minimum": 0},
-        "customer": {"type": "string"},
-        "state": {"enum": STATES},
-        "total": {"type": "number"},
-        "note": {"type": ["null", "string"]},
-        "items": {"type": "array", "items": {"$ref": "#/definitions/item"}},
+        "id": {"type": "integer"},
+        "channel": {"enum": CHANNELS},
+        "paid": {"type": "boolean"},
+        "discount": {"type": ["null", "number"], "maximum": 1},
+        "address": {"$ref": "#/$defs/address"},
+        "tags": {"type": "array", "items": {"type": "string"}},
+        "cents": {"type": "object", "additionalProperties": {"type": "integer"}},
     },
-    "required": ["id", "customer", "state", "total"],
-    "additionalProperties": False,
-    "definitions": {
-        "item": {
+    "required": ["id", "channel", "paid", "address"],
+    "$defs": {
+        "address": {
             "type": "object",
-            "properties": {"sku": {"type": "string"}, "count": {"type": "integer", "minimum": 1}},
-            "required": ["sku", "count"],
+            "properties": {
+                "street": {"type": "string", "maxLength": 60},
+                "zip": {"type": "string", "pattern": "^[0-9]{5}$"},
+            },
+            "required": ["street", "zip"],
         }
     },
 }
 PROTOBUF = """syntax = "proto3";
 message Order {
-  int64 id = 1; string customer = 2; State state = 3; double total = 4; string note = 5;
-  repeated Item items = 6;
+  int64 id = 1; Channel channel = 2; bool paid = 3; optional double discount = 4;
+  Address address = 5; repeated string tags = 6; map<string, int32> cents = 7;
 }
-message Item { string sku = 1; int32 count = 2; }
-enum State { NEW = 0; PAID = 1; SENT = 2; }
+message Address { string street = 1; string zip = 2; }
+enum Channel { WEB = 0; APP = 1; PHONE = 2; STORE = 3; }
 """
 SCHEMAS = {"avro": AVRO, "json": JSON, "protobuf": PROTOBUF}
 
@@ -79,16 +84,18 @@ def schemas(broker: Kbroker, sizes: Sizes, _groups: frozenset[str]) -> Findings:
 
 
 def _orders(count: int) -> Iterator[dict[str, object]]:
-    rng = random.Random(7)
-    for number in range(count):
-        skus = [f"sku-{rng.randrange(10_000)}" for _ in range(rng.randint(1, 3))]
+    rng = random.Random(5183)
+    for _ in range(count):
+        street = f"{rng.randint(1, 300)} {rng.choice(['Mill', 'Oak', 'High'])} Rd"
+        charges = rng.sample(["net", "tax", "tip"], rng.randint(1, 2))
         yield {
-            "id": 1_000_000 + number,
-            "customer": f"customer-{rng.randrange(100_000)}",
-            "state": rng.choice(STATES),
-            "total": rng.randrange(100_000) / 100,
-            "note": rng.choice([None, "ring twice"]),
-            "items": [{"sku": each, "count": rng.randint(1, 9)} for each in skus],
+            "id": rng.randrange(2**32),
+            "channel": rng.choice(CHANNELS),
+            "paid": rng.random() < 0.8,
+            "discount": rng.choice([None, rng.randint(1, 50) / 100]),
+            "address": {"street": street, "zip": f"{rng.randrange(100_000):05}"},
+            "tags": rng.sample(["gift", "bulk", "new", "rush"], rng.randint(0, 2)),
+            "cents": {each: rng.randrange(10_000) for each in charges},
         }
 
 
