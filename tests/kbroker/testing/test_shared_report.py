@@ -393,6 +393,7 @@ def test_a_lag_that_is_too_large_to_count_is_a_limit(monkeypatch):
         kafka.produce("t", [ABORTED, "a"])
         commit(kafka, "g", 0)
         assert line(kafka, "Group g").endswith("lag up to 5: up to 5 in t-0")
+        commit(kafka, "g", 1)
         kafka.delete_records("t", before=4)
         assert line(kafka, "Group g").endswith("lag up to 1: up to 1 in t-0")
 

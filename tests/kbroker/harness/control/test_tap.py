@@ -30,10 +30,17 @@ from tests.kbroker.broker.server.leader import TIMEOUT_S, VERSION, Leader, poll,
 ADDED_CALLS_MAX = 16
 
 
+class OpenNetwork:
+    """These clients have no sockets, and so never hang up."""
+
+    def is_connected(self, _connection):
+        return True
+
+
 class Tapped(Leader):
     def __init__(self, directory, nursery):
         super().__init__(directory, nursery)
-        self.tap = Tap(None, self._call_hub)
+        self.tap = Tap(OpenNetwork(), self._call_hub)
         self.tap.install(self.dispatcher, self.services)
 
     async def _call_hub(self, name, arguments):
