@@ -67,7 +67,6 @@ class Subschema:
         self._targets: dict[str, tuple[Subschema, tuple[int, int]]] = {}  # each with its cost
         # By a value's class: each keyword's name, rule, the rule's length, and check.
         self._plans: dict[type, list[tuple[str, Any, int, Any]]] = {}
-        self._accepted: dict[type, int] = {}  # the classes that need no check, and their steps
 
     def is_type(self, instance: object, name: str) -> bool:
         if (classes := _CLASSES.get(name)) is None:
@@ -90,9 +89,6 @@ class Subschema:
             child = self._document.subschema(schema, scope)
             if child.is_kept:
                 self._children[id(schema)] = child
-        if steps := child._accepted.get(type(instance)):
-            spend(steps)
-            return ()
         return child.errors(instance, path)
 
     def errors(self, value: object, path: str | int | None = None) -> Iterator[Any]:
@@ -123,14 +119,11 @@ class Subschema:
         """List the keywords, without the check of `type` if the value's class satisfies it."""
         schema, kind = self.schema, type(value)
         is_alone = self._scope.draft <= 7 and schema.get("$ref") is not None
-        plan = [
+        plan = self._plans[kind] = [
             (name, rule, _length(rule), None if name == "type" and _allows(rule, kind) else check)
             for name, rule in ([("$ref", schema["$ref"])] if is_alone else schema.items())
             if (check := self.keywords.get(name)) is not None
         ]
-        if kind not in (dict, list) and not any(check for *_, check in plan):
-            self._accepted[kind] = 3 + len(schema) // 8 + sum(1 + each[2] // 4 for each in plan)
-        self._plans[kind] = plan
         return plan
 
     def _located(
