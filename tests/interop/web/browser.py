@@ -5,12 +5,20 @@ from contextlib import closing, contextmanager
 
 from playwright.sync_api import expect, sync_playwright
 
+from tests.kbroker.services.web.serving import SMALL
+
 TIMEOUT_MS = 60_000
 # Chromium would otherwise look up its maker's hosts at every start.
 FLAGS = [
     "--disable-gpu",
     "--disable-quic",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+]
+# Of a broker on which every page of the console has something to show.
+DATA_OPTIONS = [
+    *("--listen=127.0.0.1:0", "--console", "--control=0", "--registry=0", "--topic=people", SMALL),
+    "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "--set=super.users=User:ANONYMOUS",
 ]
 
 

@@ -7,16 +7,11 @@ from confluent_kafka import Producer
 from playwright.sync_api import expect
 
 from tests.kbroker.harness.control.clients import TIMEOUT_S
-from tests.kbroker.services.web.serving import SMALL, started
+from tests.kbroker.services.web.serving import started
 
-from .browser import click, shows, submit
+from .browser import DATA_OPTIONS, click, shows, submit
 
 MARKUP = "<img src=x>"
-OPTIONS = [
-    *("--listen=127.0.0.1:0", "--console", "--control=0", "--registry=0", "--topic=people", SMALL),
-    "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-    "--set=super.users=User:ANONYMOUS",
-]
 IS_CUT = (
     "cell => cell.scrollWidth > cell.clientWidth || cell.getBoundingClientRect().right > innerWidth"
 )
@@ -24,7 +19,7 @@ IS_CUT = (
 
 @pytest.fixture(scope="module")
 def served():
-    with started("serve", *OPTIONS) as found:
+    with started("serve", *DATA_OPTIONS) as found:
         yield found
 
 

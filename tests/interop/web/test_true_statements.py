@@ -11,8 +11,7 @@ from playwright.sync_api import expect
 from tests.kbroker.harness.control.clients import TIMEOUT_S
 from tests.kbroker.services.web.serving import SMALL, fetch, started
 
-from .browser import click, shows, submit
-from .test_data_pages import OPTIONS
+from .browser import DATA_OPTIONS, click, shows, submit
 
 NO_CONTROL = {"has_control": False}
 MARKS = "each => getComputedStyle(each, '::before').content"
@@ -20,7 +19,7 @@ MARKS = "each => getComputedStyle(each, '::before').content"
 
 @pytest.fixture(scope="module")
 def served():
-    with started("serve", *OPTIONS, "--topic=zips", "--topic=twice") as found:
+    with started("serve", *DATA_OPTIONS, "--topic=zips", "--topic=twice") as found:
         yield found
 
 

@@ -16,9 +16,9 @@ from tests.sim.checks.model import Violation
 from tests.sim.checks.replicas import Replicas
 from tests.sim.simulator.cluster import DATA, simulate
 
+from .compacting import compact_often, create_on, settings, values, write
 from .replicated import CONTROLLER, TOPIC, ask, in_sync, led, log_of, reassign
 from .several import start
-from .test_compaction_outages import compact_often, create_on, settings, values, write
 
 RESTART = "is emptied and restarts"
 
