@@ -49,12 +49,20 @@ def moving(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Find
 
 def _orders(count: int) -> Iterator[tuple[str, dict[str, object]]]:
     """Yield keys, and orders of about 170 bytes in JSON."""
-    rng = random.Random(7)
+    rng = random.Random(2718)
     for number in range(count):
-        customer = f"customer-{rng.randrange(100_000)}"
-        item = {"sku": rng.randbytes(4).hex(), "price": rng.randrange(10_000) / 100}
-        order = {"id": number, "customer": customer, "items": [item], "paid": rng.random() < 0.5}
-        yield customer, order | {"city": "Zürich", "trace": rng.randbytes(16).hex()}
+        reference = f"{rng.randrange(1 << 40):010x}/{number % 365}"
+        order: dict[str, object] = {
+            "ref": reference,
+            "state": rng.choice(("open", "packed", "shipped", "returned")),
+            "placed": 1_790_000_000_000 + rng.randrange(10**9),
+            "to": {"name": rng.choice(("Ana Peña", "Li Wei", 'Tom "TJ" Hill')), "floor": None},
+            "counts": [rng.randrange(1, 200) for _ in range(rng.randrange(1, 6))],
+            "kg": round(rng.uniform(0.1, 30), 3),
+            "note": "leave at the door"[: rng.randrange(18)],
+            "gift": rng.random() < 0.1,
+        }
+        yield reference, order
 
 
 def _text(content: object) -> str:
