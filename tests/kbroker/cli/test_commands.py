@@ -190,6 +190,18 @@ def test_produce_sends_the_records_before_an_invalid_line(
     assert out.count("\n") == 2
 
 
+@pytest.mark.parametrize("words", [("--key-separator", ":"), ("--json",)])
+def test_produce_names_an_invalid_line_that_comes_after_several_chunks(
+    terminal: Terminal, words: tuple[str, ...], tmp_path: Path
+) -> None:
+    good = json.dumps({"value": "v" * 200}) + "\n"
+    count = 2 * READ_BYTES // len(good) + 10
+    (file := tmp_path / "lines").write_text(f"{good * count}bad\n{good}", "utf-8")
+    error = terminal.run("produce", f"late-{tmp_path.name}", "--file", str(file), *words, status=1)
+    assert f"kbroker: Line {count + 1} " in error
+    assert error.endswith(f" Before that, {count} records were sent.\n")
+
+
 def test_produce_reports_a_read_error_with_the_number_of_records_sent(
     terminal: Terminal, tmp_path: Path
 ) -> None:
