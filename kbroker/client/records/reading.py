@@ -87,7 +87,7 @@ async def list_offsets(
     async def ask() -> dict[TopicPartition, FoundOffset]:
         found: dict[TopicPartition, FoundOffset] = {}
         for leader, partitions in by_leader(cluster, wanted).items():
-            found |= await _ask_leader(cluster, leader, partitions, wanted, isolation)
+            await _ask_leader(cluster, leader, partitions, wanted, isolation, found)
         return found
 
     return await cluster.retry(ask) if wanted else {}
@@ -105,9 +105,7 @@ async def leaders_offsets(
 
         async def ask_one(leader: int, led: list[TopicPartition]) -> None:
             try:
-                found.update(
-                    await _ask_leader(cluster, leader, led, wanted, Isolation.READ_UNCOMMITTED)
-                )
+                await _ask_leader(cluster, leader, led, wanted, Isolation.READ_UNCOMMITTED, found)
             except ClientError as error:
                 failures.append(error)
 
@@ -131,8 +129,9 @@ async def _ask_leader(
     partitions: Iterable[TopicPartition],
     wanted: Mapping[TopicPartition, int],
     isolation: Isolation,
-) -> dict[TopicPartition, FoundOffset]:
-    """Send ListOffsets to one leader. Raises BrokerError for the first refused partition."""
+    found: dict[TopicPartition, FoundOffset],
+) -> None:
+    """Add one leader's offsets to `found`, then raise BrokerError if it refused a partition."""
     topics: dict[str, ListOffsetsTopic] = {}
     for topic, index in partitions:
         topics.setdefault(topic, ListOffsetsTopic(name=topic)).partitions.append(
@@ -142,17 +141,10 @@ async def _ask_leader(
         replica_id=-1, isolation_level=isolation, topics=list(topics.values())
     )
     response = await cluster.ask(leader, request, ListOffsetsResponse)
-    found: dict[TopicPartition, FoundOffset] = {}
-    for answered in response.topics:
-        for result in answered.partitions:
-            check(
-                result.error_code,
-                f"Cannot list the offsets of partition {answered.name}-{result.partition_index}",
-            )
-            found[answered.name, result.partition_index] = FoundOffset(
-                result.offset, result.timestamp
-            )
-    return found
+    results = {(t.name, p.partition_index): p for t in response.topics for p in t.partitions}
+    found |= {w: FoundOffset(p.offset, p.timestamp) for w, p in results.items() if not p.error_code}
+    for (topic, index), result in results.items():
+        check(result.error_code, f"Cannot list the offsets of partition {topic}-{index}")
 
 
 async def offsets_for(

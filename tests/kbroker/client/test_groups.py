@@ -28,6 +28,8 @@ from kbroker.client.records.producer import Producer
 from kbroker.client.records.reading import BEGINNING, END, Reader
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.config.parsers.topic_spec import TopicSpec
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.list_offsets import ListOffsetsResponse
 
 from .simulated_cluster import ADDRESS, cluster_of
 
@@ -93,6 +95,26 @@ async def test_many_groups_are_described_with_few_requests_and_each_has_its_own_
         assert group.group_id == f"g{n:03}"
         assert [(p.partition, p.lag) for p in group.partitions] == [(n % 2, ends[n % 2] - n)]
         assert (other.partition, other.committed, other.lag) == (1 - n % 2, None, ends[1 - n % 2])
+
+
+async def test_a_refused_partition_does_not_hide_the_lag_of_other_groups(monkeypatch) -> None:
+    async with cluster_of(TopicSpec("t", 2)) as (cluster, _):
+        await write(cluster, 1, 3)
+        for index in range(2):
+            await cluster.retry(partial(commit_offsets, cluster, f"g{index}", {("t", index): 0}))
+        ask = cluster.ask
+
+        async def refuse_partition_0(*arguments, **keywords):
+            response = await ask(*arguments, **keywords)
+            if isinstance(response, ListOffsetsResponse):
+                for each in response.topics[0].partitions:
+                    if each.partition_index == 0:
+                        each.error_code = ErrorCode.OFFSET_NOT_AVAILABLE
+            return response
+
+        monkeypatch.setattr(cluster, "ask", refuse_partition_0)
+        groups = await describe_groups(cluster, await list_groups(cluster))
+    assert [p.lag for group in groups for p in group.partitions] == [None, 3]
 
 
 async def test_a_second_member_gets_half_of_the_partitions() -> None:
