@@ -6,6 +6,7 @@ Users, clients and IP addresses have quotas and credentials instead: see `quota_
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from kbroker.client.admin.configs import (
@@ -35,8 +36,8 @@ if TYPE_CHECKING:
 
     from .options import Options
 
-# For each entity type, its resource type and the source of the values that were set on it.
 TOPICS_PER_REQUEST = 100
+# For each entity type, its resource type and the source of the values that were set on it.
 RESOURCES = {
     "topics": (ResourceType.TOPIC, ConfigSource.DYNAMIC_TOPIC_CONFIG),
     "brokers": (ResourceType.BROKER, ConfigSource.DYNAMIC_BROKER_CONFIG),
@@ -160,18 +161,20 @@ async def _describe(cluster: Cluster, kind: str, name: str | None, is_all: bool)
     else:
         print(f"The {kind[:-1]} '{name}' doesn't exist and doesn't have dynamic config.")
         return
-    # Each broker is asked for itself, and one that is down must not hide those before it.
-    step = TOPICS_PER_REQUEST if resource_type is ResourceType.TOPIC else 1
+    found = {}
     for index, each in enumerate(names):
         if each:
             print(f"{'All' if is_all else 'Dynamic'} configs for {kind[:-1]} {each} are:")
         else:
             print(f"Default configs for {kind} in the cluster are:")
         source = own_source if each else ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG
-        if index % step == 0:
-            asked = [Resource(resource_type, other) for other in names[index : index + step]]
-            found = await describe_configs(cluster, asked, synonyms=True)
-        for config in found[Resource(resource_type, each)]:
+        if resource_type is ResourceType.TOPIC and index % TOPICS_PER_REQUEST == 0:
+            asked = [Resource(resource_type, n) for n in names[index : index + TOPICS_PER_REQUEST]]
+            with suppress(BrokerError):  # it comes again, after the topics before it are printed
+                found = await describe_configs(cluster, asked, synonyms=True)
+        if (resource := Resource(resource_type, each)) not in found:
+            found = await describe_configs(cluster, [resource], synonyms=True)
+        for config in found[resource]:
             if is_all or config.source is source:
                 synonyms = ", ".join(
                     f"{other.source.name}:{other.name}={_text(other.value)}"

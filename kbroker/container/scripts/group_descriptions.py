@@ -9,10 +9,12 @@ from typing import TYPE_CHECKING, NamedTuple
 from kbroker.client.admin.groups import (
     CONSUMER_TYPE,
     ask_consumer_group,
+    describe_group,
     describe_groups,
     fetch_commits,
     find_groups,
 )
+from kbroker.client.errors import BrokerError
 from kbroker.common.inputs import UserError
 
 from .group_selection import chosen_names, is_consumer_group
@@ -49,8 +51,12 @@ async def describe(cluster: Cluster, options: Options) -> None:
                 f"org.apache.kafka.common.errors.GroupIdNotFoundException: Group {name} {problem}."
             )
     is_verbose = "verbose" in options
-    for group in await describe_groups(cluster, [found[name] for name in names]):
-        name = group.group_id
+    try:
+        groups = await describe_groups(cluster, [found[name] for name in names])
+    except BrokerError:  # it comes again, after the groups before it are printed
+        groups = []
+    for index, name in enumerate(names):
+        group = groups[index] if groups else await describe_group(cluster, found[name])
         if group.state == "Empty":
             print(f"\nConsumer group '{name}' has no active members.", file=sys.stderr)
         elif group.state != "Stable":
