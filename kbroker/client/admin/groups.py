@@ -231,7 +231,6 @@ async def lags_without_commit(
 async def _describe_members(
     cluster: Cluster, listings: Sequence[GroupListing]
 ) -> list[GroupDescription]:
-    await cluster.coordinators([each.group_id for each in listings])  # for all types at once
     found = {}
     for kind in dict.fromkeys(each.type for each in listings):
         request, response_class, describe = _KINDS.get(kind, _KINDS["classic"])

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import sys
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
 import trio
 
 from kbroker.client.admin.group_offsets import commit_offsets
-from kbroker.client.admin.groups import describe_group, find_group, list_groups
+from kbroker.client.admin.groups import describe_group, describe_groups, find_group, list_groups
 from kbroker.client.admin.topics import delete_records
 from kbroker.client.admin.transactions import (
     hanging_transactions,
@@ -73,6 +74,30 @@ def test_offsets_are_listed_for_the_partitions_that_still_have_a_leader() -> Non
                 }
 
     run(story)
+
+
+def test_groups_of_several_coordinators_are_described_in_order_after_one_is_lost() -> None:
+    names = [f"g{n}" for n in range(6)]
+
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        await create_on(cluster, [1])
+        async with cluster.client(1) as client:
+            for n, name in enumerate(names):
+                await client.retry(partial(commit_offsets, client, name, {(TOPIC, 0): n}))
+            listings = await list_groups(client)
+            before = await describe_groups(client, listings)
+            await lose(cluster, 3)
+            after = await describe_groups(client, listings)
+        for groups, nodes in ((before, {1, 2, 3}), (after, {1, 2})):
+            assert {each.coordinator for each in groups} == nodes
+            assert [each.group_id for each in groups] == names
+            assert [each.partitions[0].committed for each in groups] == list(range(6))
+
+    def spread(node_id: int) -> dict[str, str]:
+        return settings(node_id) | {"offsets.topic.num.partitions": "3"}
+
+    simulate(story, nodes=NODES, settings=spread, limit_s=LIMIT_S)
 
 
 def test_a_group_is_described_though_one_of_its_partitions_has_no_leader() -> None:

@@ -19,7 +19,9 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         self.server.seen.append(self)
         self.close_connection = self.path in ("/last", "/never")
-        if self.path != "/never":
+        if self.path == "/long":  # the rest of it never comes
+            self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n[]")
+        elif self.path != "/never":
             self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n[]")
 
     def do_PUT(self) -> None:
@@ -48,6 +50,13 @@ def test_a_lookup_opens_a_new_connection_if_the_registry_has_closed_the_old_one(
     decoder, seen = served
     assert [decoder.request("GET", "/last") for _ in range(3)] == [(200, [])] * 3
     assert len(set(seen)) == 3
+
+
+def test_a_connection_with_an_unread_response_is_not_used_again(served, monkeypatch) -> None:
+    monkeypatch.setattr(decoding, "RESPONSE_BYTES_MAX", 2)
+    decoder, seen = served
+    assert decoder.request("GET", "/long") == decoder.request("GET", "/subjects") == (200, [])
+    assert len(set(seen)) == 2
 
 
 @pytest.mark.parametrize(("method", "count"), [("GET", 2), ("PUT", 1)])
