@@ -113,6 +113,7 @@ async def test_a_refused_partition_does_not_hide_the_lag_of_other_groups(monkeyp
             return response
 
         monkeypatch.setattr(cluster, "ask", refuse_partition_0)
+        monkeypatch.setattr("kbroker.client.cluster.BACKOFF_S", 0)
         groups = await describe_groups(cluster, await list_groups(cluster))
     assert [p.lag for group in groups for p in group.partitions] == [None, 3]
 
