@@ -23,7 +23,7 @@ from .replicated import (
 )
 from .several import brokers_of, settings, start
 
-BROKER, CONTROLLER = 1, 2
+BROKER, CONTROLLER, NEWCOMER = 1, 2, 3
 METADATA = f"{DATA}/__cluster_metadata-0"
 CURE = f"replace its __cluster_metadata-0 with a copy of {METADATA}"
 SMALL_LOG = {
@@ -33,8 +33,8 @@ SMALL_LOG = {
 }
 
 
-def run(story):
-    simulate(story, nodes=2, settings=brokers_of(CONTROLLER))
+def run(story, nodes=2):
+    simulate(story, nodes=nodes, settings=brokers_of(CONTROLLER))
 
 
 async def stop(node):
@@ -101,6 +101,9 @@ def test_a_broker_refuses_a_restored_controller_and_the_printed_cure_loses_nothi
     async def story(cluster):
         broker, controller = cluster.node(BROKER), cluster.node(CONTROLLER)
         backup = await back_up_and_write(cluster, restarts)
+        await stop(cluster.node(NEWCOMER))
+        cluster.node(NEWCOMER).replace_disk()
+        end_offset = broker.raft.log.end_offset
         if absence == "stop":
             await stop(broker)
         elif absence != "none":
@@ -111,7 +114,11 @@ def test_a_broker_refuses_a_restored_controller_and_the_printed_cure_loses_nothi
         before = kept_files(broker)
         replace(controller, DATA, backup)
         await start(cluster, CONTROLLER)
-        await trio.sleep(head_start_s)
+        if head_start_s:  # a controller writes no-ops only while a broker follows it
+            cluster.node(NEWCOMER).start()
+            await trio.sleep(head_start_s)
+            assert controller.raft.log.end_offset > end_offset
+            await stop(cluster.node(NEWCOMER))
         if absence == "pause":
             broker.resume()
         elif absence != "none":
@@ -128,7 +135,7 @@ def test_a_broker_refuses_a_restored_controller_and_the_printed_cure_loses_nothi
         replace(controller, METADATA, broker.disk.files(METADATA))
         await assert_served(cluster)
 
-    run(story)
+    run(story, NEWCOMER)
 
 
 @pytest.mark.parametrize("snapshots_on", [(), (CONTROLLER,), (BROKER, CONTROLLER)])
