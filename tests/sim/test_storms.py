@@ -311,6 +311,12 @@ KEPT = {
     "a directory returned before a full controller had assigned its replicas elsewhere": LongStorm(
         107506232, nodes=4, features=(FULL_DISK, AGE, OPERATOR, MISTAKES), clients=()
     ),
+    "a check expected a future timestamp in a lost segment to hold back retention": LongStorm(
+        3943017576,
+        nodes=4,
+        features=(AUTHORIZER, FULL_DISK, AGE, MISTAKES, BUSY_STARTS),
+        clients=(),
+    ),
     "the operator asked for an unclean election while the replica with records was fenced": (
         RecordStorm(
             966784577,

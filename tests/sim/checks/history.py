@@ -393,11 +393,15 @@ class History:
             if not partition.is_leader and any(map(self._is_void, replica.files.records)):
                 replica.start_offset = before  # it has yet to truncate
                 return
+            # Retention may go on behind a lost segment, whose timestamps the broker cannot see.
+            stored = unasked & replica.files.records
             if Cause.OLDEST_SEGMENTS not in replica.destroyed.values() or (
-                unasked & replica.files.records
+                stored and not self._have_expired(replica, stored, start_offset)
             ):
                 raise Violation(f"{replica} starts {self.name} behind {span(unasked)}")
-            replica.destroyed.update(dict.fromkeys(unasked, Cause.OLDEST_SEGMENTS))
+            self.needed -= stored
+            self.ever_destroyed |= stored  # that segment may still hold back the others' retention
+            replica.destroyed.update(dict.fromkeys(unasked - stored, Cause.OLDEST_SEGMENTS))
             if not partition.is_leader:
                 replica.start_offset = before  # it matters to the others once it leads
                 return
