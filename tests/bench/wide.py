@@ -122,6 +122,7 @@ def _keys(broker: BrokerProcess, sizes: Sizes) -> Iterator[Run]:
         with RawClient(broker.host, broker.port, admin.TIMEOUT_S) as client:
             send_all(client, name, frames)
         compiling_s = jit_cpu_s(broker.pid)
+        # It sends no requests while it waits, so that the CPU is that of the compaction alone.
         _, used_s = cleaning.compact(broker, name, lambda: time.sleep(cleaning.SLICE_S))
         return used_s - (jit_cpu_s(broker.pid) - compiling_s)
 

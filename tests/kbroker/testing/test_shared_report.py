@@ -497,7 +497,7 @@ def test_a_dead_letter_shows_its_exception_and_counts_the_headers_that_are_left_
     assert text.endswith("header h6=x, and 3 more headers")
 
 
-def test_of_a_header_that_each_retry_has_repeated_the_last_value_is_shown(kafka):
+def test_a_header_that_each_retry_has_repeated_is_shown_with_its_last_value(kafka):
     headers = [("exception", b"%d" % number) for number in range(10)] + [("attempts", b"10")]
     with Clients(kafka) as clients:
         send(clients.producer(), "t", b"a", headers=headers)
