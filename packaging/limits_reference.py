@@ -49,8 +49,8 @@ _PERIODS_S = {"year": 365 * 86_400, "hour": 3600}
 def tables() -> dict[tuple[str, str], str]:
     """Return the tables by the names of their pages and markers."""
     places = {
-        ("checker.md", "chaos limits"): _chaos(),
-        ("checker.md", "report limits"): _drill_reports(),
+        ("internals/checker.md", "chaos limits"): _chaos(),
+        ("internals/checker.md", "report limits"): _drill_reports(),
         ("configuration.md", "limits"): _http(),
         ("console.md", "limits"): _console(),
         ("control.md", "limits"): _control(),

@@ -139,7 +139,7 @@ def documents() -> Iterator[tuple[Path, str]]:
     pages = {
         "apis.md": {"api table": api_table()},
         "chaos.md": {"hits": chaos_table()},
-        "checker.md": {"clients": client_table()},
+        "internals/checker.md": {"clients": client_table()},
         "cli.md": {
             "overview": command_reference.overview(),
             "commands": command_reference.commands(),

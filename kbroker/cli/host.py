@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 _EPILOG = """\
 The libraries run this command for you, and talk to it over its standard input and output. See
-docs/host.md for the protocol.
+docs/internals/host.md for the protocol.
 """
 
 

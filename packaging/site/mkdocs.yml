@@ -119,9 +119,9 @@ nav:
       - Architecture: internals/architecture.md
       - Extending: internals/extending.md
       - Verification: internals/verification.md
-      - The checker, chaos and drills: checker.md
+      - The checker, chaos and drills: internals/checker.md
       - Details of compatibility: internals/fidelity.md
-      - The host process: host.md
+      - The host process: internals/host.md
       - Packaging: internals/packaging.md
       - Running the benchmarks: repository/tests/bench/README.md
       - The compatibility suite: repository/compat/README.md

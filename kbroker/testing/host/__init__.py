@@ -1,4 +1,4 @@
-"""The process that starts brokers for tests in other languages. docs/host.md has its protocol."""
+"""The process that starts brokers for tests in other languages (see docs/internals/host.md)."""
 
 from typing import Final
 

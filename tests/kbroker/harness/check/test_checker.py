@@ -19,7 +19,7 @@ from .story import ORDERS, Story
 def test_each_rule_can_be_allowed_and_has_a_section_in_the_manual():
     assert tuple(each.NAME for each in RULES) == RULE_NAMES
     docs = Path(__file__).parents[4] / "docs"
-    for pages in ("mistakes/*.md", "checker.md"):
+    for pages in ("mistakes/*.md", "internals/checker.md"):
         manual = "".join(each.read_text("utf-8") for each in docs.glob(pages))
         assert [name for name in RULE_NAMES if f"## {name}\n" not in manual] == []
 

@@ -12,7 +12,7 @@ function describeRule(rule, rules) {
   return [
     h("p", {}, rules[rule]),
     h("p", { class: "muted" }, "If that is intended, start kbroker with ", h("code", {}, `--allow ${rule}`), ". ",
-      h("code", {}, `docs/checker.md#${rule}`), " says exactly when the rule applies."),
+      h("code", {}, `docs/internals/checker.md#${rule}`), " says exactly when the rule applies."),
   ];
 }
 

@@ -16,7 +16,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * The process {@code kbroker host}, which starts all brokers of this JVM (see docs/host.md).
+ * The process {@code kbroker host}, which starts all brokers of this JVM (see docs/internals/host.md).
  *
  * <p>It ends with the JVM, whose end closes its standard input. There is no shutdown hook, because those of Spring and
  * of the application still need their brokers.
