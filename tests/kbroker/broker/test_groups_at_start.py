@@ -44,8 +44,8 @@ SMALL_GROUPS = [f"small-{number}" for number in range(12)]
 
 
 @pytest.fixture
-def ticking() -> TickingClock:
-    return TickingClock(TURN_S)
+def ticking(busy_threads) -> TickingClock:
+    return TickingClock(TURN_S, busy_threads)
 
 
 async def commit(

@@ -19,11 +19,13 @@ class TickingClock(trio.abc.Clock):
     """A clock that advances by `tick_s` whenever it is read, so that all work takes time.
 
     Trio reads it once or twice per loop iteration, and code that yields by time reads it between
-    steps. Sleeping tasks wake once it has been read often enough.
+    steps. Sleeping tasks wake once it has been read often enough. An idle loop waits for a worker
+    thread instead of polling, or every timeout would expire before a delayed thread gets to run.
     """
 
-    def __init__(self, tick_s: float) -> None:
+    def __init__(self, tick_s: float, threads: BusyThreads) -> None:
         self.tick_s = tick_s
+        self._threads = threads
         self.looks = 0
 
     def start_clock(self) -> None:
@@ -34,7 +36,7 @@ class TickingClock(trio.abc.Clock):
         return self.looks * self.tick_s
 
     def deadline_to_sleep_time(self, deadline: float) -> float:
-        return 0  # poll again
+        return HELD_S if self._threads.may_be_done_soon() else 0  # the thread wakes the loop
 
 
 # How long, in real time, the virtual time stands still for a worker thread: longer than any call

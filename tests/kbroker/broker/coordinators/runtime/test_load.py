@@ -344,8 +344,8 @@ class Turns(trio.abc.Instrument):
 
 
 @pytest.fixture
-def ticking() -> TickingClock:
-    return TickingClock(TURN_S / 10)
+def ticking(busy_threads) -> TickingClock:
+    return TickingClock(TURN_S / 10, busy_threads)
 
 
 LOGS: dict[str, Callable[[MemoryPartition], None]] = {
