@@ -18,7 +18,7 @@ from kbroker.compat.differential.recording import (
     recorded,
     write,
 )
-from kbroker.compat.differential.report import as_html, as_json, as_text
+from kbroker.compat.differential.report import as_text
 from kbroker.compat.differential.run import (
     AT_ONCE,
     compare_brokers,
@@ -50,8 +50,6 @@ def main() -> int:
         f"for a broker with {' '.join(f'{k}={v}' for k, v in SETTINGS.items())}",
     )
     parser.add_argument("judged", type=Address.parse, metavar="HOST:PORT", help="the judged")
-    parser.add_argument("--json", type=Path, metavar="OUT", help="write the report as JSON")
-    parser.add_argument("--html", type=Path, metavar="OUT", help="write the report as a page")
     parser.add_argument("--list", action="store_true", help="name the scenarios and stop")
     _common(parser)
     arguments = parser.parse_args(words)
@@ -72,10 +70,6 @@ def main() -> int:
         print(f"cannot compare {judge} and {arguments.judged.bootstrap}: {error}")
         return 2
     sys.stdout.write(as_text(run.report))
-    if arguments.json:
-        arguments.json.write_text(as_json(run.report), "utf-8", newline="")
-    if arguments.html:
-        arguments.html.write_text(as_html(run.report), "utf-8", newline="")
     return 1 if run.report.differences or run.report.lacking else 0
 
 

@@ -271,23 +271,8 @@ RULES: tuple[FieldRule, ...] = (
     FieldRule(("finalized_features_epoch",), "an offset of the metadata log", _metadata_offset),
 )
 
-# The changes that `_text` makes to every string.
-TEXTS = (
-    (
-        "names of topics and groups, in text or bytes",
-        "each run makes its own, so that none is in its way",
-    ),
-    ("the cluster's id in text", "each cluster has its id"),
-    ("UUIDs in text", "member ids have random parts; which is which is compared"),
-    ("topic ids in text", "topic ids are random"),
-    ("times in text", "counted from the scenario's beginning"),
-    ("bounds of timestamps in text", "taken from the broker's clock; how far apart is compared"),
-)
-HASHED = "filled from a hash map or set, in an order that depends on hash codes"
-SHUFFLED = {
-    "DeleteTopics": "shuffled on purpose (ReplicationControlManager.deleteTopics)",
-}
-# Lists whose order has no meaning. Their elements are matched by these fields.
+# Lists whose order has no meaning, since Kafka fills them from a hash map or set, or shuffles them
+# (DeleteTopics). Their elements are matched by these fields.
 UNORDERED: Mapping[tuple[str, str], tuple[str, ...]] = {
     ("ApiVersions", "api_keys"): ("api_key",),
     ("ApiVersions", "supported_features"): ("name",),
@@ -346,26 +331,6 @@ UNORDERED: Mapping[tuple[str, str], tuple[str, ...]] = {
 IN_PARTS: Mapping[tuple[str, str], tuple[str, tuple[str, ...]]] = {
     ("Metadata", "topics"): ("error_code", ("name", "topic_id")),
 }
-
-
-def normalisations() -> list[tuple[str, str]]:
-    """Return (description, reason) for every normalisation, for reports."""
-    rules = [
-        (
-            ", ".join(rule.fields) + (" of " if rule.apis else "") + ", ".join(rule.apis),
-            rule.reason,
-        )
-        for rule in RULES
-    ]
-    orders = [
-        (f"the order of {name} of {api}, by {' and '.join(keys)}", SHUFFLED.get(api, HASHED))
-        for (api, name), keys in UNORDERED.items()
-    ]
-    parts = [
-        (f"the order of {name} of {api} with the same {common}, by {' and '.join(keys)}", HASHED)
-        for (api, name), (common, keys) in IN_PARTS.items()
-    ]
-    return [*rules, *TEXTS, *orders, *parts]
 
 
 def normalised(transcript: Sequence[Entry], names: Names) -> list[Tree]:

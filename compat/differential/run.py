@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections import Counter
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -21,7 +20,6 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.compat.brokers import Broker
-    from kbroker.compat.marks import Mark
     from kbroker.compat.tree import Tree
 
     from .choices import Choice
@@ -36,20 +34,14 @@ KEYS = {api.name: key for key, api in API_TABLE.items()}
 
 @dataclass(frozen=True)
 class Parting:
-    """A step with different outcomes: both requests, both normalised responses, the differences."""
+    """A step with different outcomes: its request to the right side, and the differences."""
 
     scenario: str
     step: str
     api: str
     version: int
-    requests: tuple[Tree, Tree]
-    answers: tuple[Tree, Tree]
+    request: Tree
     fields: list[tuple[Difference, Choice | None]]
-    marks: frozenset[Mark] = frozenset()
-
-    @property
-    def explained(self) -> bool:
-        return all(choice for _, choice in self.fields)
 
 
 @dataclass
@@ -66,10 +58,8 @@ class Report:
     seed: str = ""
     scenarios: dict[str, int] = field(default_factory=dict)  # steps by name
     partings: list[Parting] = field(default_factory=list)
-    asked: Counter[tuple[str, int]] = field(default_factory=Counter)  # steps by API and version
     only_left: list[str] = field(default_factory=list)  # APIs
     only_right: list[str] = field(default_factory=list)
-    versions: dict[str, tuple[int, int]] = field(default_factory=dict)
     lacking: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
 
@@ -164,11 +154,6 @@ def _shared(report: Report, left: Served, right: Served) -> Served:
         name = API_TABLE[key].name if key in API_TABLE else str(key)
         if key not in left or key not in right:
             (report.only_left if key in left else report.only_right).append(name)
-            continue
-        start = max(left[key].start, right[key].start)
-        last = min(left[key].stop, right[key].stop) - 1
-        if start <= last:
-            report.versions[name] = start, last
     return askable(left, right)
 
 
@@ -201,16 +186,13 @@ def _compare_scenario(
     compared: dict[tuple[int, int], list[tuple[str, Tree, Tree]]] = {}  # most pairs recur
     for key, (first, second) in common.items():
         one, other = named_left[key], named_right[key]
-        report.asked[one.api, one.version] += 1
         if (fields := compared.get((id(first), id(second)))) is None:
             fields = compared[id(first), id(second)] = list(unequal(first, second))
         if not fields and one.unheard and other.unheard:
             # The outcomes are equal only because both timed out, so nothing was compared.
             fields = [(UNHEARD, first, second)]
         if fields:
-            report.partings.append(
-                _parting(name, other, (one.request, other.request), (first, second), fields)
-            )
+            report.partings.append(_parting(name, other, other.request, fields))
     missed = [entry for key, entry in named_left.items() if key not in named_right]
     added = [entry for key, entry in named_right.items() if key not in named_left]
     if recorded:
@@ -229,7 +211,7 @@ def _compare_scenario(
         step = last or (left.transcript[0] if left.transcript else None)
         if step is not None:
             ending = [("(end)", said[0], said[1])]
-            report.partings.append(_parting(name, step, ("", ""), (said[0], said[1]), ending))
+            report.partings.append(_parting(name, step, "", ending))
 
 
 def paired(
@@ -268,13 +250,9 @@ def by_name(transcript: Sequence[Entry]) -> dict[tuple[str, str, int], Entry]:
 
 
 def _parting(
-    scenario: str,
-    entry: Entry,
-    requests: tuple[Tree, Tree],
-    answers: tuple[Tree, Tree],
-    fields: Sequence[tuple[str, Tree, Tree]],
+    scenario: str, entry: Entry, request: Tree, fields: Sequence[tuple[str, Tree, Tree]]
 ) -> Parting:
     where = scenario, entry.step, entry.api, entry.version
     differences = [Difference(*where, *one) for one in fields]
     found = [(d, choice_for(d)) for d in differences]
-    return Parting(*where, requests, answers, found, frozenset(entry.marks))
+    return Parting(*where, request, found)

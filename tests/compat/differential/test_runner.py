@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -15,7 +14,7 @@ from kbroker.compat.compare import SILENT, UNHEARD
 from kbroker.compat.differential.__main__ import main
 from kbroker.compat.differential.choices import CHOICES, REASONS
 from kbroker.compat.differential.recording import SETTINGS, RecordingError, read, record, write
-from kbroker.compat.differential.report import as_html, as_json, as_text
+from kbroker.compat.differential.report import as_text
 from kbroker.compat.differential.run import compare_brokers, compare_with_recording
 from kbroker.compat.differential.scenario_runner import Side
 from kbroker.compat.differential.scenarios import Scenario, all_scenarios
@@ -76,18 +75,8 @@ def test_the_runner_finds_no_difference_on_one_broker_and_finds_a_changed_config
     assert not same.partings, as_text(same)
     report = compare_brokers(one, other, scenarios).report
     assert seen(report) == EXPECTED
-    document = json.loads(as_json(report))
-    assert document["format"] == 1
-    assert document["unexplained"] == len(report.differences)
-    assert document["steps"] == sum(row["steps"] for row in document["apis"]) == report.steps
-    first = document["partings"][0]
-    assert first["left"]["request"].keys() == first["right"]["request"].keys()
-    assert first["fields"][0]["choice"] is None
-    assert {"what", "reason"} == document["normalisations"][0].keys()
-    page = as_html(report)
-    for text in (one.bootstrap, other.bootstrap, "group_offsets.committed", first["step"]):
-        assert text in page
-    assert not re.search(r'(?:src|href)="(?!#)', page)  # needs nothing else
+    for text in (one.bootstrap, other.bootstrap, "group_offsets.committed", "request: {"):
+        assert text in as_text(report)
 
 
 def test_comparing_with_a_recording_gives_the_same_result_as_the_live_broker(
