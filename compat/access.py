@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.common.security.credentials import ITERATIONS_MIN, SCRAM_BY_NAME
 from kbroker.compat import login
-from kbroker.compat.kit.waiting import TIMEOUT_S, attempts
+from kbroker.compat.kit.waiting import attempts
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import NotServed, Prefer
 from kbroker.security.authentication.scram_users import upsertion
@@ -61,7 +61,7 @@ def create_user(host: str, port: int, name: str) -> login.Login:
     if result.error_code:
         raise NotServed(f"a new SCRAM user is refused: {ErrorCode(result.error_code).name}")
     user = admin.as_user(name, password, mechanism)
-    for _ in attempts("the new user cannot log in", timeout_s=RawClient.capped(TIMEOUT_S)):
+    for _ in attempts("the new user cannot log in"):
         with suppress(login.LoginFailed), RawClient(host, port, login=user):
             break
     return user

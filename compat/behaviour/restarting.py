@@ -12,6 +12,7 @@ import pytest
 
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to, until
+from kbroker.compat.patience import patience
 from kbroker.compat.served import Prefer
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
@@ -69,7 +70,8 @@ def open_transaction(raw: RawClient, name: str) -> TransactionalProducer:
     one_record(raw, name)
     producer = TransactionalProducer(raw, name, 1, TRANSACTION_TIMEOUT_MS)
     assert_none(producer.send(name, b"in a transaction").error_code)
-    comes_to(lambda: ends(raw, name), (1, 2))
+    with patience("open transaction") as timeout_s:
+        comes_to(lambda: ends(raw, name), (1, 2), timeout_s=timeout_s)
     return producer
 
 

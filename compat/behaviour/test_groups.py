@@ -27,7 +27,7 @@ from kbroker.compat.behaviour.release import serves
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.compat.differential.group_requests import subscription
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import TIMEOUT_S, attempts, comes_to, read_until, until
+from kbroker.compat.kit.waiting import attempts, comes_to, read_until, until
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
@@ -275,7 +275,7 @@ def test_a_static_member_that_rejoins_gets_its_new_session_timeout(
     again = join(raw, join_request(group, instance="i", session_timeout_ms=6_000))
     assert_none(sync(raw, group, again, instance="i").error_code)
     assert_none(heartbeat(raw, group, again.generation_id, again.member_id, "i"))
-    comes_to(lambda: describe_group(raw, group).group_state, "Empty", timeout_s=40)
+    comes_to(lambda: describe_group(raw, group).group_state, "Empty")
 
 
 @pytest.mark.item(24)
@@ -386,7 +386,7 @@ def test_many_groups_form_at_once(
         instance = f"static-{number}" if number % 2 and has_static else None
         with RawClient(broker.host, broker.port) as own:
             member_id = ""
-            for _ in attempts("the group does not form", timeout_s=own.capped(TIMEOUT_S)):
+            for _ in attempts("the group does not form"):
                 joined = join(own, join_request(group, member_id, instance=instance))
                 assert_none(joined.error_code)
                 member_id = joined.member_id
@@ -401,8 +401,7 @@ def test_many_groups_form_at_once(
                     return
                 # Stay until another comes.
                 code = until(
-                    partial(heartbeat, own, group, joined.generation_id, member_id, instance),
-                    timeout_s=own.capped(TIMEOUT_S),
+                    partial(heartbeat, own, group, joined.generation_id, member_id, instance)
                 )
                 assert_error(code, ErrorCode.REBALANCE_IN_PROGRESS)
 

@@ -15,7 +15,7 @@ from kbroker.compat import login
 from kbroker.compat.access import create_user, delete_users
 from kbroker.compat.behaviour.release import require
 from kbroker.compat.behaviour.topic_requests import assert_error
-from kbroker.compat.kit.waiting import TIMEOUT_S, until
+from kbroker.compat.kit.waiting import until
 from kbroker.compat.marks import Access
 from kbroker.compat.raw import ConnectionClosed, RawClient
 from kbroker.wire.errors import ErrorCode
@@ -163,8 +163,4 @@ def test_a_new_user_can_log_in_until_it_is_removed(
 ) -> None:
     user = create_user(broker.host, broker.port, unique("user"))
     assert delete_users(raw, lambda name: name == user.user) == [user.user]
-    until(
-        lambda: last_response(broker, user).error_code,
-        "the removed user can still log in",
-        timeout_s=raw.capped(TIMEOUT_S),
-    )
+    until(lambda: last_response(broker, user).error_code, "the removed user can still log in")

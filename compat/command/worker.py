@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING
 from kbroker.common.releases.release import find_release
 from kbroker.compat import apache
 from kbroker.compat.guard import Guard
+from kbroker.compat.kit.waiting import Limit
 from kbroker.compat.raw import RawClient, Terms
 from kbroker.system.tuning import share_objects_with_forks
 
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
     from .plan import Job, RunPlan
 
 TEST_FOLDERS = ("behaviour", "clients")
+TIMER_S = 15  # the longest timer that a test awaits: a share lock, or a transaction's expiry
 
 
 def main(folder: Path) -> None:
@@ -47,6 +49,7 @@ def main(folder: Path) -> None:
             plan.seed, plan.request_timeout_s, is_disposable=plan.is_disposable
         )
         RawClient.terms = replace(terms, fatal=plan.fatal, waits=plan.folder)
+        Limit.default_s = TIMER_S + plan.request_timeout_s
     else:
         RawClient.terms = Terms(Guard(""), None, 0)  # so that the same tests are collected
     replays = Replays(plan, release)

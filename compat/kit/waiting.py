@@ -23,6 +23,12 @@ TIMEOUT_S = 120
 INTERVAL_S = 0.02
 
 
+class Limit:
+    """The limit of a blocking wait that is given none. `kbroker compat` lowers it."""
+
+    default_s: float = TIMEOUT_S
+
+
 class WaitTimeout(AssertionError):
     """A condition did not come true in time."""
 
@@ -41,13 +47,14 @@ class Attempt:
 
 
 def attempts(
-    explain: object, *, timeout_s: float = TIMEOUT_S, interval_s: float = INTERVAL_S
+    explain: object, *, timeout_s: float | None = None, interval_s: float = INTERVAL_S
 ) -> Iterator[Attempt]:
     """Repeat the body of a `for` loop until it breaks or returns. Raises WaitTimeout.
 
     Use it where one attempt takes several statements, and `until` otherwise. If the body sets
     `attempt.result`, the failure shows the last one.
     """
+    timeout_s = Limit.default_s if timeout_s is None else timeout_s
     deadline = time.monotonic() + timeout_s
     attempt = Attempt()
     while True:
@@ -61,7 +68,7 @@ def until(
     condition: Callable[..., T | None],
     explain: object = None,
     *,
-    timeout_s: float = TIMEOUT_S,
+    timeout_s: float | None = None,
     interval_s: float = INTERVAL_S,
 ) -> T:
     """Call `condition` until it returns a true value, and return that. Raises WaitTimeout."""
@@ -95,7 +102,7 @@ def read_until(
     read: Callable[[], T],
     holds: Callable[[T], object],
     *,
-    timeout_s: float = TIMEOUT_S,
+    timeout_s: float | None = None,
     interval_s: float = INTERVAL_S,
 ) -> T:
     """Call `read` until its result satisfies `holds`, and return that result.
@@ -113,7 +120,7 @@ def comes_to(
     read: Callable[..., object],
     expected: object,
     *,
-    timeout_s: float = TIMEOUT_S,
+    timeout_s: float | None = None,
     interval_s: float = INTERVAL_S,
 ) -> None:
     """Call `read` until it returns `expected`. Raises WaitTimeout with both values."""

@@ -54,3 +54,13 @@ def test_a_wait_for_a_value_ends_at_that_value():
     comes_to(left.pop, 1, interval_s=0)
     asyncio.run(waiting.comes_to_asyncio(read, 3))
     assert left == [4]
+
+
+def test_only_a_wait_without_a_limit_of_its_own_follows_the_default(monkeypatch):
+    monkeypatch.setattr(waiting, "time", Clock())
+    monkeypatch.setattr(waiting.Limit, "default_s", 3)
+    for wait, *arguments in ((until, int), (comes_to, int, 1), (read_until, int, bool)):
+        with pytest.raises(WaitTimeout, match="after 3 s"):
+            wait(*arguments)
+        with pytest.raises(WaitTimeout, match="after 50 s"):
+            wait(*arguments, timeout_s=50)
