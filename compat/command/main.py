@@ -72,7 +72,7 @@ def main(arguments: argparse.Namespace) -> int:
         with noting_signals() as signals:
             with progress() as shown:
                 rounds = Rounds(run, addresses, signals, began + arguments.timeout, shown)
-                _check(rounds, plan, arguments.start)
+                _check(rounds, plan, arguments.start, arguments.report)
             run.seconds = time.monotonic() - began
             redact(run, secrets, rounds.foreign_names)
             return conclude(
@@ -149,8 +149,8 @@ def _repeating(arguments: argparse.Namespace, release: Release) -> list[str]:
     return words + [f"--{flag}" for flag in ("disposable", "long") if getattr(arguments, flag)]
 
 
-def _check(rounds: Rounds, plan: RunPlan, start_command: str | None) -> None:
-    run = rounds.run
+def _check(rounds: Rounds, plan: RunPlan, start_command: str | None, reports: list[Path]) -> None:
+    run, broker = rounds.run, None
     try:
         if start_command is None:
             rounds.run_round(plan)
@@ -161,5 +161,7 @@ def _check(rounds: Rounds, plan: RunPlan, start_command: str | None) -> None:
             StartedRun(rounds, broker).run(plan)
     except RunEnded as error:
         run.ended = str(error)
+    if broker:
+        broker.output.add_to(run, reports[0].with_suffix(".broker.log") if reports else None)
     if slow := sum(check.obstacle is Obstacle.TOO_SLOW for check in run.checks):
         run.notes.append(f"Checks that were too slow to judge: {slow}. A lower --at-once may help.")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 from dataclasses import replace
 from itertools import starmap
 from pathlib import Path
@@ -69,12 +70,12 @@ class Observer:
         self._check: Check | None = None
         self._compared: Field | None = None
         self._mismatches: tuple[str, ...] = ()
-        self._is_of_seconds = False
+        self._is_of_seconds, self._began = False, 0.0
         self._pairs: list[tuple[object, object]] = []  # the expected and actual values that differ
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_logstart(self, nodeid: str) -> None:
-        self._check = planned_check(nodeid)
+        self._check, self._began = planned_check(nodeid), time.monotonic()
         self._compared = RawClient.latest = None
         RawClient.history.clear()
 
@@ -163,6 +164,7 @@ class Observer:
             marks=frozenset([Timed.FAILURE] * is_timed),
             is_preparation=is_preparation,
             before=History(_history()).before(exchange.get("request")),
+            during=(self._began, time.monotonic()),
             **exchange,
         )
 

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from kbroker.compat.reports.results import Run
 
 QUOTED = re.compile(r"""(?<=['"])[^'"]+(?=['"])""")
+NAME = re.compile(r"[\w.-]*\w")  # in a log, a partition's number may follow
 
 
 def redact(run: Run, secrets: Sequence[str], foreign_names: Collection[str]) -> None:
@@ -35,6 +36,10 @@ def redact(run: Run, secrets: Sequence[str], foreign_names: Collection[str]) -> 
             value = QUOTED.sub(lambda m: "[foreign]" if m[0] in foreign_names else m[0], value)
         return hidden(value)
 
+    def logged(word: re.Match[str]) -> str:
+        is_foreign = word[0] in foreign_names or word[0].rpartition("-")[0] in foreign_names
+        return "[foreign]" if is_foreign else word[0]
+
     run.ended = said(run.ended)
     run.command = hidden(run.command)
     run.left_behind = hidden(run.left_behind)
@@ -51,5 +56,6 @@ def redact(run: Run, secrets: Sequence[str], foreign_names: Collection[str]) -> 
                     for each in one.before
                 ),
                 failure=said(one.failure),
+                output=tuple(NAME.sub(logged, line) for line in one.output),
                 fields=tuple(Field(f.path, clean(f.expected), clean(f.actual)) for f in one.fields),
             )

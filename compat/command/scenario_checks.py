@@ -211,6 +211,7 @@ def _why_not_reached(
         place=f"{kind} in {observed.end.rpartition('(')[2].rstrip(')')}",
         is_preparation=True,
         after=earlier.label if earlier else "",
+        during=last.during,
     )
     return verdict("", stopped or f"a preparation failed at {last.api or 'its start'}", failed)
 
@@ -270,6 +271,7 @@ def _differences(
             actual=actual,
             fields=fields,
             marks=frozenset(entry.marks),
+            during=entry.during,
         )
         yield key, difference
 

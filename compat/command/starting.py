@@ -10,13 +10,13 @@ import time
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from kbroker.common.text import cut
 from kbroker.compat.brokers import START_TIMEOUT_S, BrokerError
 from kbroker.compat.leftovers import FAILURES
 from kbroker.compat.login import LoginFailed
 from kbroker.system.files import remove_tree
 from kbroker.system.processes import killing_signal
 
+from .output import Output, both_ends
 from .watching import describe_failure, probe
 
 if TYPE_CHECKING:
@@ -28,24 +28,24 @@ if TYPE_CHECKING:
 
 STOP_TIMEOUT_S, KILL_TIMEOUT_S = 60, 10
 POLL_INTERVAL_S = 0.05
-OUTPUT_BYTES_READ = 16 << 20
-FIRST_LINES, LAST_LINES, LINE_CHARACTERS_SHOWN = 12, 5, 160  # so that a report cuts no more
+LINE_CHARACTERS_SHOWN = 160  # so that a report cuts no more
 # The first line of a trace in Go, Rust, Java and Python. Some have the reason there, some last.
 TRACE = re.compile(r"^(panic:|fatal error:|thread '.*panicked|Exception in thread|Traceback)", re.M)
 
 
 class StartedBroker:
-    """A command with {host}, {port} and {data} filled in. `folder` holds its data and output."""
+    """A command with {host}, {port} and {data} filled in. `folder` holds its data."""
 
     def __init__(
         self, command: str, address: Address, folder: Path, terms: Terms | None = None
     ) -> None:
         self.address, self._terms = address, terms
-        self._data, self._output = folder / "data", folder / "output"
+        self._data = folder / "data"
+        self.output = Output(terms.login.secrets if terms and terms.login else ())
         for name, value in (("host", address.host), ("port", address.port), ("data", self._data)):
             command = command.replace(f"{{{name}}}", shlex.quote(str(value)))
         self._command = command
-        self._is_stopped, self._output_start = True, 0
+        self._is_stopped, self._output_start = True, 0.0
 
     def start(self, waiting_for: Callable[[str], None]) -> None:
         """Start the broker, and wait until its Metadata lists a broker. Raises BrokerError.
@@ -87,6 +87,7 @@ class StartedBroker:
                 has_ended = self._end(number, wait_s or STOP_TIMEOUT_S, waiting_for)
             finally:
                 is_gone = self._end(signal.SIGKILL, KILL_TIMEOUT_S, lambda _: None)
+        self.output.drain()
         if not is_gone:
             raise BrokerError(
                 f"the broker at {self.address.bootstrap} runs outside its command's session, "
@@ -108,14 +109,12 @@ class StartedBroker:
 
     def forget_output(self) -> None:
         """Leave what the broker has printed so far out of `last_output`."""
-        self._output_start = self._output.stat().st_size
+        self._output_start = time.monotonic()
 
     def last_output(self) -> str:
         """Return a paragraph with both ends of the last trace, or else of the output."""
         lines = (self.trace() or self._recent_output()).strip().splitlines()
-        if (omitted := len(lines) - FIRST_LINES - LAST_LINES) > 0:
-            lines[FIRST_LINES:-LAST_LINES] = [f"... {omitted} more lines ..."]
-        text = "\n".join(cut(line, LINE_CHARACTERS_SHOWN) for line in lines)
+        text = "\n".join(both_ends(lines, LINE_CHARACTERS_SHOWN))
         return text and f"\n\nThe broker's last output:\n{text}"
 
     def trace(self) -> str:
@@ -124,19 +123,17 @@ class StartedBroker:
         return text[max((one.start() for one in TRACE.finditer(text)), default=len(text)) :]
 
     def _recent_output(self) -> str:
-        if not self._output.exists():
-            return ""
-        with self._output.open("rb") as file:
-            file.seek(max(self._output_start, self._output.stat().st_size - OUTPUT_BYTES_READ))
-            return file.read(OUTPUT_BYTES_READ).decode(errors="replace")
+        self.output.drain()
+        return "\n".join(self.output.between(self._output_start))
 
     def _spawn(self) -> None:
         from kbroker.system.groups.posix import ShellSession  # here, since Windows lacks it
 
         self._data.mkdir(exist_ok=True)
-        with self._output.open("wb") as output:
+        self.forget_output()
+        with self.output.pipe() as output:
             self._session = ShellSession(self._command, output)
-        self._is_stopped, self._output_start = False, 0
+        self._is_stopped = False
 
     def _end(
         self, number: signal.Signals, wait_s: float, waiting_for: Callable[[str], None]

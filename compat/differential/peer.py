@@ -75,6 +75,7 @@ class Entry:
     silence_expected: bool = False
     sent_as: int | None = None
     marks: set[Mark] = field(default_factory=set, compare=False)
+    during: tuple[float, float] | None = field(default=None, compare=False)  # as in a Difference
 
     @property
     def sent_version(self) -> int:
@@ -109,6 +110,7 @@ class Pending:
     written: Message | None = None  # the request for `version`
     sent_as: int | None = None
     is_brief: bool = False  # the wait is short, since one broker is known to stay silent
+    sent_at: float = field(default_factory=time.monotonic)
 
     def answer(self, response: type[R]) -> R:
         """Wait for the response. Raises NoAnswer if there is none."""
@@ -151,6 +153,7 @@ class Peer:
     _clients: dict[str, RawClient] = field(default_factory=dict)
     _correlation_id: int = 0
     _silences: int = 0
+    _sent_at: float = 0  # of the request whose outcome was read last
     _label: str = ""
     _taken: set[tuple[str, str, int]] = field(default_factory=set)
     _last_sent: dict[str, int] = field(default_factory=dict)  # correlation ids, by connection
@@ -346,7 +349,7 @@ class Peer:
 
     def receive(self, pending: Pending) -> Message | None:
         """Read the next response of the connection, which must be to that request, and keep it."""
-        api = API_TABLE[pending.api_key]
+        api, self._sent_at = API_TABLE[pending.api_key], pending.sent_at
         answer: Tree
         message: Message | None = None
         if pending.refusal is not None:
@@ -435,7 +438,7 @@ class Peer:
 
     def _raw(self, data: bytes, connection: str, timeout_s: float) -> bytes | str:
         """Send raw bytes and return the response frame, or CLOSED or SILENT and disconnect."""
-        client = self._client(connection)
+        client, self._sent_at = self._client(connection), time.monotonic()
         client.set_timeout(timeout_s)
         try:
             client.send_bytes(data)
@@ -488,7 +491,8 @@ class Peer:
             if (step, api, version) in self._taken:
                 raise RepeatedStep(f"{api} v{version} has two steps named {step!r}")
             self._taken.add((step, api, version))
-        self.latest = Entry(step, api, version, request, answer, silence_expected, sent_as)
+        outcome, during = (answer, silence_expected, sent_as), (self._sent_at, time.monotonic())
+        self.latest = Entry(step, api, version, request, *outcome, during=during)
         self.transcript.append(self.latest)
         if step != PREPARATION or self.history[-1:] != [self.latest]:  # polls repeat themselves
             self.history.append(self.latest)

@@ -151,6 +151,7 @@ def _example(check_id: str, difference: Difference) -> dict[str, Any]:
         "api": difference.api or None,
         "version": difference.version if difference.api else None,
         "failure": cut(difference.failure, TEXT_CHARACTERS_MAX) or None,
+        "output": list(difference.output),
         "preparation": [
             {"api": one.api, "version": one.version}
             | {"request": _shortened(one.request), "response": _shortened(one.response)}

@@ -97,6 +97,8 @@ class Difference:
     after: str = ""  # an earlier write of the scenario after which the brokers' states differ
     before: tuple[Exchange, ...] = ()  # the earlier requests that explain it
     first_crash: str = ""  # the id of the first check during which the broker failed in this way
+    during: tuple[float, float] | None = field(default=None, compare=False)  # monotonic times
+    output: tuple[str, ...] = ()  # lines that a started broker printed meanwhile
 
     @property
     def is_unanswered(self) -> bool:

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 FINDINGS_MAX = 10  # in the terminal, and for one check in JUnit
 REASONS_MAX = 4
+OUTPUT_LINES_MAX = 5
 LINE_CHARACTERS_MAX = 600
 COLUMNS = [outcome.name.lower() for outcome in Outcome]
 
@@ -209,6 +210,8 @@ def _finding(finding: Document) -> list[str]:
         for path, *values in field_rows(example)[:2]:
             expected, actual = (cut(show(one), 120) for one in values)
             lines.append(f"  {path}: expected {expected}, got {actual}")
+        if printed := example["output"][-OUTPUT_LINES_MAX:]:
+            lines += _quoted("\n".join(["  the last that the broker printed meanwhile:", *printed]))
     if others := [one["title"] for one in finding["symptoms"][1:]]:
         lines.append(f"  also:   {cut('; '.join(others), 200)}")
     return [*lines, f"  repeat: {finding['repeat']}"] if finding["repeat"] else lines

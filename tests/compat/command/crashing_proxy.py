@@ -2,6 +2,7 @@
 
 With VERSION -1, it exits at any version of OffsetFetch for all topics. With FILE, it does so only
 once, and creates the file. With $HANG, it hangs instead, and with $STALL it drops CreateTopics.
+With $CLOSE, it prints that text, and closes only the connection.
 """
 
 import os
@@ -31,6 +32,9 @@ def forward(source, sink, fatal=None, once=()):
     with suppress(OSError), source.makefile("rb") as stream:
         while size := stream.read(4):
             frame = stream.read(int.from_bytes(size))
+            if fatal and "CLOSE" in os.environ and is_fatal(frame, *fatal):
+                print(os.environ["CLOSE"], flush=True)
+                break
             if fatal and is_fatal(frame, *fatal) and not any(map(os.path.exists, once)):
                 for path in once:
                     Path(path).touch()

@@ -102,6 +102,20 @@ def test_a_skipped_check_is_not_sent_even_by_the_rest_of_its_scenario(proxy, tmp
     }
 
 
+def test_a_cause_shows_what_the_broker_printed_meanwhile_and_the_log_is_kept(proxy, tmp_path):
+    why = "fetch.go:12: <closing>"
+    command = f"echo up with password=x1; CLOSE={shlex.quote(why)} {proxy}"
+    test = "behaviour.fetch/test_every_fetch_version_returns_the_records[12]"
+    for check in (FATAL, test):
+        ended = compat(tmp_path, "", "--start", command, "--report=page.html", *checks(check))
+        assert {tuple(one["example"]["output"]) for one in ended.report["findings"]} == {(why,)}
+        assert f"\n    | {why}\n" in ended.out
+        assert "fetch.go:12: &lt;closing&gt;</pre>" in (tmp_path / "page.html").read_text()
+        assert "The broker's output is in report.broker.log." in ended.out
+        log = (tmp_path / "report.broker.log").read_text()
+        assert log.startswith(f"up with password=[hidden]\n{why}\n")
+
+
 def test_a_command_that_ends_at_once_is_reported_with_its_output(tmp_path):
     ended = compat(tmp_path, "", "--start", "echo no {port} {such}; exit 7")
     assert (ended.status, "exits with status 7" in ended.report["ended"]) == (2, True)
