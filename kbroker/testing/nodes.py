@@ -5,7 +5,6 @@ The ports stay the cluster's while a node is away, and so does the data.
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
@@ -254,14 +253,12 @@ class KafkaCluster(Operations):
         return f"KafkaCluster({self.bootstrap!r})"
 
     @suggesting
-    def start(self, node: int | Sequence[str] | None = None, topics: Sequence[str] = ()) -> None:
+    def start(self, node: int | None = None, topics: Sequence[str] = ()) -> None:
         """Start a stopped node, or all in parallel, and then create `topics`.
 
         Waits until the nodes serve clients, unless they cannot reach a majority. Raises
         BrokerFailed if one cannot start.
         """
-        if isinstance(node, Collection) and not isinstance(node, str):
-            return self.start(None, node)  # the topics may come first, without a node
         stopped = [each for each in self._select(node) if not each.is_running]
         cut_off = [each.id for each in self.status().nodes if each.state in ("paused", "isolated")]
         for each in stopped:
@@ -272,7 +269,6 @@ class KafkaCluster(Operations):
                 each.wait()
         if topics:
             self.nodes[0].create_topics(topics)
-        return None
 
     @suggesting
     def stop(self, node: int | None = None) -> None:

@@ -152,7 +152,7 @@ def test_a_test_cluster_kills_pauses_and_restarts_nodes_by_id(kafka):
     kafka.stop()
     kafka.start(1)  # returns, although one node cannot serve
     assert states(kafka)[1:] == ["stopped"] * 2
-    kafka.start(["u:1"])
+    kafka.start(topics=["u:1"])
     assert values(kafka, "u") == []
     with pytest.raises(InvalidArgument, match="The nodes are: 1, 2, 3"):
         kafka.stop(4)
