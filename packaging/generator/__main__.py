@@ -14,7 +14,6 @@ import tomllib
 from importlib import import_module
 from pathlib import Path
 
-import results
 from model import Model, model_of
 
 from kbroker.harness.control.json_schemas import Schemas
@@ -41,11 +40,8 @@ def main() -> int:
     parser.add_argument("--check", action="store_true", help="write nothing; fail if one is stale")
     is_check = parser.parse_args().check
     model = current_model()
-    if changes := results.breaking_changes(model):
-        print(*changes, sep="\n")
-        return 1
     status = 0
-    for module in (results, *map(import_module, LANGUAGES)):
+    for module in map(import_module, LANGUAGES):
         for name, text in module.render(model).items():
             path = HERE.parent / name
             if path.exists() and path.read_text(encoding="utf-8") == text:

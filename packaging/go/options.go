@@ -9,12 +9,6 @@ type Option interface {
 	ofBroker()
 }
 
-// StartOption is an option of the method [Broker.Start], which starts a stopped node again. The
-// function [Start] takes an [Option].
-//
-// Deprecated: Use [StartNodeOption].
-type StartOption = StartNodeOption
-
 // Program names the program kbroker to run, instead of that of KBROKER_PROGRAM or of the PATH.
 func Program(path string) Option {
 	return option{"program", path}

@@ -87,7 +87,7 @@ def test_operations_with_clashing_names_still_compile(tmp_path, monkeypatch):
         "var _, _ = (*Broker).Trial, (*Broker).TrialOperations\n"
         'var _ TrialAgainOption = WithCountString("a")\n'
         "var _ FaultsAddOption = WithCount(1)\n"
-        "var _ []StartOption = []StartNodeOption{WithNode(1)}\n"
+        "var _ StartNodeOption = WithNode(1)\n"
     )
     assert run(library, "gofmt", "-l", ".") == ""
     run(library, "go", "build", ".")

@@ -1,6 +1,5 @@
-"""The generator of the libraries refuses stale files, and results that change a signature."""
+"""The generator of the libraries refuses stale files."""
 
-import json
 import shutil
 import subprocess
 import sys
@@ -32,15 +31,3 @@ def test_the_check_names_a_stale_file_and_the_checkout_has_no_other(clone):
 
     said = "packaging/go/generated_types.go is stale. Run: python packaging/generator\n"
     assert generate(clone, "--check") == (1, said)
-
-
-def test_a_second_field_in_a_result_is_refused_and_nothing_is_written(clone):
-    record = clone / "packaging/generator/unwrapped.json"
-    earlier = json.dumps(json.loads(record.read_text("utf-8")) | {"status": ["nodes"]})
-    record.write_text(earlier, "utf-8")
-
-    status, said = generate(clone)
-
-    assert status == 1
-    assert said.startswith("The result of status must keep the fields ['nodes'], but has [")
-    assert record.read_text("utf-8") == earlier
