@@ -17,8 +17,6 @@ from typing import (
     is_typeddict,
 )
 
-from .results import PUBLISHED_NAMES
-
 if TYPE_CHECKING:
     from .messages import Fields
     from .signatures import Operation, Parameter
@@ -76,7 +74,7 @@ class Schemas:
             return _collection(origin, self.of(arguments[-1]))
         if hint in _TYPES:
             return {"type": _TYPES[hint]}
-        name = "Bytes" if hint is bytes else PUBLISHED_NAMES.get(hint, hint.__name__)
+        name = "Bytes" if hint is bytes else hint.__name__
         if name not in self.named:
             self.named[name] = _BYTES if hint is bytes else self._of_class(hint)
         return {"$ref": f"#/components/schemas/{name}"}

@@ -4,7 +4,7 @@ A TypedDict is an object, a NamedTuple is an array, and `bytes` is a string or {
 Each class's name and docstring appear in the libraries for Java, Go and Node.
 """
 
-from typing import Annotated, Any, Final, Literal, NamedTuple, NotRequired, TypeAlias, TypedDict
+from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypeAlias, TypedDict
 
 Long: TypeAlias = Annotated[int, "int64"]  # a plain `int` has 32 bits
 Seconds: TypeAlias = Annotated[float, "seconds"]
@@ -140,7 +140,7 @@ class Seen(TypedDict):
     transactions: Long
 
 
-class Incident(TypedDict):
+class Trouble(TypedDict):
     """Something that a client or a group was put through. The offsets are of the first time."""
 
     kind: Literal[
@@ -172,7 +172,7 @@ class Findings(TypedDict):
     report: str
     seen: Seen
     summary: str
-    troubles: list[Incident]
+    troubles: list[Trouble]
     account: str
 
 
@@ -412,7 +412,3 @@ class Snapshot(TypedDict):
     """The name of a new snapshot."""
 
     snapshot: str
-
-
-# The classes that the OpenAPI description and the libraries have published under other names.
-PUBLISHED_NAMES: Final[dict[type, str]] = {Incident: "Trouble"}

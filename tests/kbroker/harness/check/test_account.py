@@ -191,7 +191,7 @@ def test_the_account_is_bounded_and_one_kind_does_not_hide_another(story):
 
 
 def test_the_public_incident_type_has_each_kind_and_field_of_the_internal_one():
-    hints = get_type_hints(results.Incident)
+    hints = get_type_hints(results.Trouble)
     assert get_args(hints["kind"]) == incidents.KINDS
     assert list(hints) == list(asdict(incidents.Incident(kind="evicted")))
 
