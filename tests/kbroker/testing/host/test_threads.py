@@ -80,7 +80,6 @@ def test_two_threads_that_find_the_template_killed_do_not_end_its_successor(monk
     assert tries == ended == [killed]
 
 
-# Not `slow`, because it is the only quick test that starts a host.
 @pytest.mark.slow
 def test_reports_calls_and_a_second_stop_during_a_stop_get_ordinary_responses(host):
     stops = set()
