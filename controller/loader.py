@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 from .bootstrap import BOOTSTRAP_SNAPSHOT, begins_with_bootstrap
 from .image.delta import ImageDelta
 from .image.metadata_image import MetadataImage
-from .raft.control import electorate, quorum_said
+from .raft.control import leader_change_voters, read_quorum_records
 from .raft.log import EpochLog
-from .raft.voters import SILENT, MembershipHistory
+from .raft.voters import NO_QUORUM_RECORDS, MembershipHistory
 from .records import decode_record
 from .topic_names import CLUSTER_METADATA
 
@@ -43,7 +43,7 @@ class Loaded:
     epochs: EpochLog
     history: MembershipHistory
     lacks_bootstrap: bool = False
-    electorate: tuple[int, ...] = ()  # the voters of the last election after the snapshot
+    last_voter_ids: tuple[int, ...] = ()  # the voters of the last election after the snapshot
 
 
 @dataclass(slots=True)
@@ -78,8 +78,9 @@ def load(log: ReplicatedLog, static_voters: VoterSet, levels: FeatureLevels) -> 
         loaded.image, loaded.delta = held.image, held.delta
         loaded.history.start_over_at(snapshot.end_offset, held.quorum)
     for batch in log.read_control(loaded.image.offset + 1):
-        loaded.history.note(batch.base_offset, quorum_said(batch.control_types, batch.values))
-        loaded.electorate = electorate(batch.control_types, batch.values) or loaded.electorate
+        types, values = batch.control_types, batch.values
+        loaded.history.note(batch.base_offset, read_quorum_records(types, values))
+        loaded.last_voter_ids = leader_change_voters(types, values) or loaded.last_voter_ids
     return loaded
 
 
@@ -100,7 +101,7 @@ def check_static_voters(loaded: Loaded, log: ReplicatedLog, node_id: int) -> Non
     kraft_version, voters = loaded.history.latest
     if kraft_version > 0 or not voters.ids <= {node_id}:
         return
-    former = loaded.electorate or log.read_static_voters()
+    former = loaded.last_voter_ids or log.read_static_voters()
     would_split = bool(voters) and any(each != node_id for each in former)
     if would_split or (not voters and node_id in former):
         raise ValueError(
@@ -131,10 +132,10 @@ def load_snapshot(
     is_state: bool = True,
 ) -> LoadedSnapshot:
     """Replay a snapshot, or only its quorum records if not `is_state`. Raises like `load`."""
-    image, delta, quorum = MetadataImage(levels), ImageDelta(), SILENT
+    image, delta, quorum = MetadataImage(levels), ImageDelta(), NO_QUORUM_RECORDS
     for batch in batches:
         if batch.is_control:
-            quorum = quorum_said(batch.control_types, batch.values, quorum)
+            quorum = read_quorum_records(batch.control_types, batch.values, quorum)
         elif is_state:
             records = [decode_record(value) for value in batch.values]
             image.apply(records, 0, snapshot.epoch, delta)

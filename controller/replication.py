@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import trio
 
 from .loader import load_snapshot
-from .raft.control import quorum_said
+from .raft.control import read_quorum_records
 from .raft.effects import Answered, SnapshotStored, Unanswered
 from .raft.log import LostMetadata, NoRoom
 from .raft.messages import FetchedBatch, FetchReply, FetchSnapshotReply, Refusal
@@ -95,7 +95,7 @@ class Replication:
                 each.epoch,
                 each.base_offset,
                 each.end_offset,
-                quorum_said(each.control_types, each.values),
+                read_quorum_records(each.control_types, each.values),
             )
             for each in found
         )

@@ -14,7 +14,7 @@ from kbroker.wire.records.leader_change_message import LeaderChangeMessage
 from kbroker.wire.records.leader_change_message import Voter as LeaderChangeVoter
 
 from .log import NewBatch
-from .voters import SILENT, Endpoint, QuorumRecords, ReplicaKey, Voter, VoterSet
+from .voters import NO_QUORUM_RECORDS, Endpoint, QuorumRecords, ReplicaKey, Voter, VoterSet
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -92,12 +92,12 @@ def voter_set(record: VotersRecord) -> VoterSet:
     )
 
 
-def quorum_said(
+def read_quorum_records(
     control_types: Iterable[int],
     values: Iterable[bytes | memoryview],
-    said: QuorumRecords = SILENT,
+    records: QuorumRecords = NO_QUORUM_RECORDS,
 ) -> QuorumRecords:
-    """Return `said`, updated with the kraft.version and voters in a control batch.
+    """Return `records`, updated with the kraft.version and voters in a control batch.
 
     Raises ProtocolError if a record is malformed.
     """
@@ -105,15 +105,16 @@ def quorum_said(
         if control_type == ControlType.KRAFT_VERSION:
             from kbroker.wire.records.kraft_version_record import KRaftVersionRecord
 
-            said = said._replace(kraft_version=decode(KRaftVersionRecord, 0, value).kraft_version)
+            version = decode(KRaftVersionRecord, 0, value).kraft_version
+            records = records._replace(kraft_version=version)
         elif control_type == ControlType.KRAFT_VOTERS:
             from kbroker.wire.records.voters_record import VotersRecord
 
-            said = said._replace(voters=voter_set(decode(VotersRecord, 0, value)))
-    return said
+            records = records._replace(voters=voter_set(decode(VotersRecord, 0, value)))
+    return records
 
 
-def electorate(
+def leader_change_voters(
     control_types: Iterable[int], values: Iterable[bytes | memoryview]
 ) -> tuple[int, ...]:
     """Return the ids of the voters in a control batch's leader change, if it has one."""
@@ -152,9 +153,9 @@ def quorum_records(membership: Membership) -> list[tuple[ControlType, Message]]:
         )
         for each in voters
     ]
-    said: list[tuple[ControlType, Message]] = [
+    records: list[tuple[ControlType, Message]] = [
         (ControlType.KRAFT_VERSION, KRaftVersionRecord(kraft_version=kraft_version))
     ]
     if listed:
-        said.append((ControlType.KRAFT_VOTERS, voters_record.VotersRecord(voters=listed)))
-    return said
+        records.append((ControlType.KRAFT_VOTERS, voters_record.VotersRecord(voters=listed)))
+    return records

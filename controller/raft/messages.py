@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from .log import LogPosition
 from .roles import Candidate, Follower, Leader, Prospective, Resigned, Unattached
-from .voters import SILENT
+from .voters import NO_QUORUM_RECORDS
 
 if TYPE_CHECKING:
     from .log import SnapshotId
@@ -133,7 +133,7 @@ class FetchedBatch(NamedTuple):
     epoch: int
     base_offset: int
     end_offset: int
-    quorum: QuorumRecords = SILENT
+    quorum: QuorumRecords = NO_QUORUM_RECORDS
 
 
 class FetchReply(NamedTuple):

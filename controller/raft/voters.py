@@ -124,7 +124,7 @@ class QuorumRecords(NamedTuple):
     voters: VoterSet | None = None
 
 
-SILENT = QuorumRecords()
+NO_QUORUM_RECORDS = QuorumRecords()
 
 
 class MembershipHistory:
@@ -167,7 +167,7 @@ class MembershipHistory:
 
     def note(self, offset: int, records: QuorumRecords) -> None:
         """Record the membership change, if any, in the batch at `offset`."""
-        if records == SILENT:
+        if records == NO_QUORUM_RECORDS:
             return
         assert offset > self.latest_offset, f"{offset} after {self.latest_offset}"
         self._entries.append((offset, self._after(self.latest, records)))

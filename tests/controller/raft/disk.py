@@ -10,7 +10,12 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.controller.raft.log import EpochLog, LogPosition, SnapshotId
-from kbroker.controller.raft.voters import SILENT, MembershipHistory, QuorumRecords, VoterSet
+from kbroker.controller.raft.voters import (
+    NO_QUORUM_RECORDS,
+    MembershipHistory,
+    QuorumRecords,
+    VoterSet,
+)
 
 if TYPE_CHECKING:
     import random
@@ -28,7 +33,7 @@ class Entry(NamedTuple):
     epoch: int
     base_offset: int
     values: tuple[bytes, ...]
-    quorum: QuorumRecords = SILENT
+    quorum: QuorumRecords = NO_QUORUM_RECORDS
 
     @property
     def end_offset(self) -> int:

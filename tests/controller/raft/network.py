@@ -13,7 +13,7 @@ import heapq
 import random
 from typing import TYPE_CHECKING, NamedTuple, cast
 
-from kbroker.controller.raft.control import quorum_said
+from kbroker.controller.raft.control import read_quorum_records
 from kbroker.controller.raft.effects import (
     Answer,
     Answered,
@@ -351,7 +351,7 @@ class Quorum:
                 each.epoch,
                 each.base_offset,
                 tuple(each.values),
-                quorum_said(each.control_types, each.values)
+                read_quorum_records(each.control_types, each.values)
                 if each.control_types
                 else (QuorumRecords()),
             )

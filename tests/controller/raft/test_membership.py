@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.controller.features import KRAFT_VERSION
-from kbroker.controller.raft.control import ControlType, quorum_said
+from kbroker.controller.raft.control import ControlType, read_quorum_records
 from kbroker.controller.raft.effects import (
     Append,
     Asked,
@@ -38,7 +38,7 @@ from kbroker.controller.raft.roles import (
 from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import (
     KRAFT_VERSIONS,
-    SILENT,
+    NO_QUORUM_RECORDS,
     Endpoint,
     Membership,
     MembershipHistory,
@@ -59,14 +59,14 @@ def named(*ids: int) -> VoterSet:
     return voter_set(*(KEYS[i] for i in ids))
 
 
-def said(*ids: int) -> QuorumRecords:
+def records_of(*ids: int) -> QuorumRecords:
     return QuorumRecords(1, named(*ids))
 
 
 def dynamic(*ids: int, offset: int = -1) -> MembershipHistory:
     """Build a history with these dynamic voters, from formatting or from the log at `offset`."""
     history = MembershipHistory(VoterSet({}))
-    history.start_over_at(offset + 1, said(*ids))
+    history.start_over_at(offset + 1, records_of(*ids))
     return history
 
 
@@ -79,8 +79,8 @@ def test_raft_and_the_feature_table_support_the_same_kraft_versions() -> None:
 
 def test_the_voter_set_is_looked_up_by_offset_and_reverts_on_truncation() -> None:
     history = MembershipHistory(voters_of(3))
-    history.note(5, said(1, 2, 3))
-    history.note(7, SILENT)
+    history.note(5, records_of(1, 2, 3))
+    history.note(7, NO_QUORUM_RECORDS)
     history.note(9, QuorumRecords(voters=named(1, 2)))
     static = Membership(0, voters_of(3))
     assert [history.at(offset) for offset in (0, 5, 6, 9, 10)] == [
@@ -98,8 +98,8 @@ def test_the_voter_set_is_looked_up_by_offset_and_reverts_on_truncation() -> Non
 
 def test_advancing_the_log_start_drops_old_voter_sets_but_keeps_the_latest() -> None:
     history = dynamic(1)
-    history.note(5, said(1, 2))
-    history.note(9, said(1, 2, 3))
+    history.note(5, records_of(1, 2))
+    history.note(9, records_of(1, 2, 3))
     history.advance_start(9)
     assert history.at(9).voters == named(1, 2)
     history.advance_start(20)
@@ -109,14 +109,14 @@ def test_advancing_the_log_start_drops_old_voter_sets_but_keeps_the_latest() -> 
 
 def test_a_snapshot_without_a_voters_record_falls_back_to_the_static_voters() -> None:
     history = MembershipHistory(voters_of(3))
-    history.note(5, said(1, 2))
-    history.start_over_at(40, SILENT)
+    history.note(5, records_of(1, 2))
+    history.start_over_at(40, NO_QUORUM_RECORDS)
     assert history.latest == Membership(0, voters_of(3))
 
 
 def test_a_follower_adopts_voters_from_the_log_and_reverts_them_on_truncation() -> None:
     follows = LoneNode(stored=ElectionState(epoch=5, leader_id=2))
-    batches = (FetchedBatch(5, 0, 1), FetchedBatch(5, 1, 3, said(2, 3)))
+    batches = (FetchedBatch(5, 0, 1), FetchedBatch(5, 1, 3, records_of(2, 3)))
     follows.hear(Fetch, 2, FetchReply(follows.known(2), batches=batches, records=b"x"))
     follows.step(Flushed(3))
     assert (follows.node.voters, follows.node.is_voter) == (named(2, 3), False)
@@ -137,7 +137,7 @@ def test_the_first_leader_writes_the_bootstrap_voter_set_into_the_log() -> None:
         ControlType.KRAFT_VERSION,
         ControlType.KRAFT_VOTERS,
     )
-    assert quorum_said(batch.control_types, batch.values) == said(1)
+    assert read_quorum_records(batch.control_types, batch.values) == records_of(1)
     again = LoneNode(key=KEYS[1], history=dynamic(1, offset=0))
     assert again.effects.append[0].control_types == (ControlType.LEADER_CHANGE,)
 
@@ -192,7 +192,7 @@ def test_a_leader_writes_its_changed_endpoints_into_the_log() -> None:
     history.note(0, QuorumRecords(voters=history.latest.with_voter(moved).voters))
     leads = LoneNode(key=KEYS[1], history=history, log=log_of((1, 1)))
     (batch,) = leads.lead().append
-    assert quorum_said(batch.control_types, batch.values) == said(1, 2, 3)
+    assert read_quorum_records(batch.control_types, batch.values) == records_of(1, 2, 3)
     assert leads.node.history.latest == Membership(1, named(1, 2, 3))
     assert not leads.node.may_change_voters
 
@@ -277,7 +277,7 @@ def test_a_voter_whose_removal_is_uncommitted_still_runs_for_election() -> None:
     needs the vote of node 1, which has the longer log, so only node 1 can be elected.
     """
     history = dynamic(1, 2)
-    history.note(5, said(2))
+    history.note(5, records_of(2))
     removed = LoneNode(key=KEYS[1], history=history)
     assert not removed.node.is_voter
     removed.time_out()
@@ -291,7 +291,7 @@ def test_a_voter_whose_removal_is_uncommitted_still_runs_for_election() -> None:
 
 def test_a_voter_whose_removal_is_committed_does_not_run_for_election() -> None:
     history = dynamic(1, 2)
-    history.note(5, said(2))
+    history.note(5, records_of(2))
     removed = LoneNode(key=KEYS[1], history=history)
     removed.node._log_state.high_watermark = 6
     for _ in range(10):

@@ -26,7 +26,7 @@ from kbroker.controller.raft.messages import (
 )
 from kbroker.controller.raft.roles import ElectionState, Follower, Resigned
 from kbroker.controller.raft.timeouts import RaftConfig
-from kbroker.controller.raft.voters import SILENT, ReplicaKey
+from kbroker.controller.raft.voters import NO_QUORUM_RECORDS, ReplicaKey
 
 from .lone_node import ONE, THREE, TWO, LoneNode, log_of
 
@@ -274,7 +274,7 @@ def test_a_follower_fetches_a_snapshot_in_chunks_and_then_fetches_records() -> N
     follows.hear(FetchSnapshot, 2, chunk(follows, SNAPSHOT, 6, b"7890"))
     assert follows.effects.store == SnapshotChunk(SNAPSHOT, 6, b"7890", is_last=True)
     assert follows.effects.ask == []
-    follows.step(SnapshotStored(SNAPSHOT, SILENT))
+    follows.step(SnapshotStored(SNAPSHOT, NO_QUORUM_RECORDS))
     assert (follows.effects.start_over_at, follows.effects.commit) == (SNAPSHOT, 40)
     asked = follows.sent(Fetch, 2)
     assert (asked.offset, asked.last_epoch, asked.high_watermark) == (40, 3, 40)
@@ -323,21 +323,21 @@ def test_a_snapshot_that_could_not_be_stored_is_fetched_again_later() -> None:
 def test_a_longer_diverging_log_is_replaced_by_the_fetched_snapshot() -> None:
     """The log's last epoch is newer than the snapshot's, and no other node has records of it."""
     follows = follower((1, 5), (4, 100))
-    follows.step(SnapshotStored(SNAPSHOT, SILENT))
+    follows.step(SnapshotStored(SNAPSHOT, NO_QUORUM_RECORDS))
     assert follows.effects.start_over_at == SNAPSHOT
     assert follows.node.log.end == LogPosition(3, 40)
 
 
 def test_a_snapshot_that_the_log_already_covers_is_ignored() -> None:
     follows = follower((1, 5), (3, 100))
-    assert follows.step(SnapshotStored(SNAPSHOT, SILENT)).start_over_at is None
+    assert follows.step(SnapshotStored(SNAPSHOT, NO_QUORUM_RECORDS)).start_over_at is None
     assert follows.node.log.end_offset == 105
 
 
 def test_an_older_local_snapshot_does_not_replace_a_newer_fetched_one() -> None:
     """The local snapshot was being written while the leader's was fetched, and finishes later."""
     follows = follower((1, 5))
-    follows.step(SnapshotStored(SNAPSHOT, SILENT))
+    follows.step(SnapshotStored(SNAPSHOT, NO_QUORUM_RECORDS))
     follows.step(Condensed(LogPosition(0, 0), SnapshotId(5, 1)))
     assert (follows.node.log.start_offset, follows.node.log.snapshot) == (40, SNAPSHOT)
 
