@@ -17,6 +17,7 @@ _TIME_OR_FRACTION: Final = re.compile(rf"{_TIME.pattern}|(?<!\d)-?\d+\.\d+(?:e[-
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECONDS_MIN: Final = 10**11  # a smaller number may as well be seconds, or a year
 _MICROSECONDS_MIN: Final = 10**15  # as milliseconds, this would be after the year 9999
+_NANOSECONDS_MIN: Final = 3 * 10**17  # and so would this, as microseconds
 _FLOAT: Final = struct.Struct(">f")
 _FLOAT_MAX: Final = 3.4e38
 
@@ -129,7 +130,8 @@ class Operand:
             return None if own is None else int(time_ms.compare(own[0]))
         size = self.number.copy_abs()
         if size >= _MICROSECONDS_MIN:
-            return int((time_ms * 1000).compare(self.number))
+            per_ms = 10**6 if size >= _NANOSECONDS_MIN else 1000
+            return int((time_ms * per_ms).compare(self.number))
         sign = int((time_ms // 1).compare(self.number))
         return None if sign and 0 < size < _MILLISECONDS_MIN else sign
 

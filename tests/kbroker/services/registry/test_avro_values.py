@@ -8,7 +8,10 @@ from decimal import Decimal
 import avro.io
 import avro.schema
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
+from kbroker.services.registry.formats.avro.logical import TEMPORAL
 from tests.kbroker.services.registry.clients import record
 from tests.kbroker.services.registry.payloads import array, decode, encode, refusal
 from tests.kbroker.services.registry.shop import PRICE, logical
@@ -99,8 +102,16 @@ def test_a_time_is_its_distance_from_the_epoch(name, text, number):
     assert field(kind, text) == field(kind, number) == written("long", number)
 
 
-@pytest.mark.parametrize("kind", [LOCAL, NANOS, logical("long", "date"), logical("long", ["x"])])
-def test_local_times_nanoseconds_and_invalid_logical_types_are_decoded_as_numbers(kind):
+@given(st.sampled_from(sorted(TEMPORAL)), st.integers(-(2**63), 2**63 - 1), st.integers(0, 63))
+def test_each_decoded_time_is_encoded_to_the_same_bytes(name, number, shift):
+    underlying = TEMPORAL[name][0]
+    number >>= max(shift, 32 if underlying == "int" else 0)
+    kind, content = logical(underlying, name), written("long", number)
+    assert encode("AVRO", kind, json.loads(decode("AVRO", kind, content).text)) == content
+
+
+@pytest.mark.parametrize("kind", [logical("long", "date"), logical("long", ["x"])])
+def test_an_invalid_logical_type_is_decoded_as_a_number(kind):
     assert decode("AVRO", kind, b"\2").text == "1"
 
 

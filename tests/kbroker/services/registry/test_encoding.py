@@ -207,6 +207,7 @@ def test_a_schema_that_is_one_decimal_is_decoded_as_a_decimal():
     [
         (MILLIS, 2**63 - 1),
         (logical("long", "timestamp-micros"), -(2**63)),
+        (logical("long", "local-timestamp-millis"), 2**63 - 1),
         (logical("int", "date"), 2**31 - 1),
         (logical("int", "time-millis"), 86_400_000),
         (logical("long", "time-micros"), -1),
@@ -221,6 +222,11 @@ def test_a_time_beyond_the_calendar_is_decoded_as_its_number(schema, number):
     [
         (MILLIS, "1969-12-31T23:59:59.999000+00:00"),
         (logical("long", "timestamp-micros"), "9999-12-31T23:59:59.999999+00:00"),
+        (logical("long", "timestamp-nanos"), "1677-09-21T00:12:43.145224192+00:00"),
+        (logical("long", "timestamp-nanos"), "2024-05-31T13:45:00.000000001+00:00"),
+        (logical("long", "local-timestamp-millis"), "2024-05-31T13:45:00.250000"),
+        (logical("long", "local-timestamp-micros"), "0001-01-01T00:00:00"),
+        (logical("long", "local-timestamp-nanos"), "1969-12-31T23:59:59.999999999"),
         (logical("int", "date"), "0001-01-01"),
         (logical("int", "time-millis"), "13:45:00"),
         (logical("long", "time-micros"), "23:59:59.999999"),

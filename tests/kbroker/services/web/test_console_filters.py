@@ -194,6 +194,8 @@ async def test_a_batch_without_a_conditions_operand_is_skipped_after_a_sample(co
         ("-0.0", "0"),
         ('"1969-12-31T23:00:01.2-01:00"', "1200"),
         ('"2024-05-31 12:00"', "1717156800000"),
+        ('"2024-05-31T12:00:00.000000001"', "1717156800000000001"),
+        ('"1980-01-01T00:00:00+00:00"', "315532800000000000"),
     ],
 )
 async def test_no_shortcut_loses_another_spelling_of_a_number(stored_value, operand):

@@ -89,22 +89,20 @@ def temporal_number(logical: str, text: str, path: Path) -> int:
 
 
 def temporal_json(logical: str, number: int) -> str | int:
-    """Undo `temporal_number`. A number stays one if Python's calendar lacks that time.
-
-    So do local timestamps and nanoseconds, which earlier releases have printed as numbers.
-    """
+    """Undo `temporal_number`. A number stays one if Python's calendar lacks that time."""
     family, digits = logical.rpartition("-")[0] or logical, TEMPORAL[logical][1]
-    if family == "local-timestamp" or digits > 6:
-        return number
+    seconds, fraction = divmod(number, 10**digits)
     try:
         if family == "date":
             return (_EPOCH.date() + timedelta(days=number)).isoformat()
-        moment = _EPOCH + timedelta(0, 0, number * 10 ** (6 - digits))
+        moment = _EPOCH + timedelta(0, seconds)
     except OverflowError:  # such as the largest long, which often stands for "never"
         return number
-    if family == "timestamp":
-        return f"{moment.isoformat()}+00:00"
-    return moment.time().isoformat() if moment.date() == _EPOCH.date() else number
+    # Python prints six digits or none, and has no nanoseconds.
+    decimals = f".{fraction:0{digits}}".ljust(7, "0") if fraction else ""
+    if family == "time":
+        return f"{moment.time()}{decimals}" if moment.date() == _EPOCH.date() else number
+    return f"{moment.isoformat()}{decimals}{'+00:00' if family == 'timestamp' else ''}"
 
 
 def _since_epoch(family: str, text: str) -> timedelta:
