@@ -123,6 +123,9 @@ def test_each_node_of_an_old_cluster_serves_all_records_as_leader(tmp_path, rele
     unpack(f"{release}-cluster", tmp_path)
     assert len(list(tmp_path.glob("stopped/node*/data/kbroker.sizes"))) == len(three_nodes.NODES)
     seen = json.loads((tmp_path / "seen.json").read_text("utf-8"))
+    for path in (tmp_path / ending).glob("node*/server.properties"):
+        with path.open("a", encoding="ascii") as file:  # as --set left it, with a removed key
+            file.write("kbroker.records.strict=true\n")
     program = [sys.executable, "-m", "kbroker"]
     with three_nodes.running(program, tmp_path / ending, CLUSTER_SETTINGS) as ports:
         for node, port in zip(three_nodes.NODES, ports, strict=True):

@@ -63,13 +63,6 @@ class OwnKeys(Keyed):
         "transaction to disk before it is acknowledged. A topic with a flush.messages follows that "
         "instead. --no-sync sets it to false, which is the default for temporary data.",
     )
-    kbroker_records_strict = Key(
-        "kbroker.records.strict",
-        BOOLEAN,
-        False,
-        doc="Accepted for earlier releases' configurations. Every record is validated, whatever "
-        "its value is.",
-    )
     kbroker_strict = Key(
         "kbroker.strict",
         BOOLEAN,

@@ -101,6 +101,16 @@ def test_the_unchanged_file_shows_what_its_test_reported(tmp_path):
     ]
 
 
+def test_a_file_with_a_key_that_kbroker_no_longer_has_opens_whole(tmp_path):
+    key = "kbroker.records.strict"
+    with zipfile.ZipFile(ORIGINAL) as original:
+        [node] = json.loads(original.read(archive.MANIFEST))["nodes"]
+    node[1][key] = "true"
+    stored = [config(ResourceType.BROKER, name, key, "true") for name in ("", "1")]
+    file = edited(tmp_path, stored, nodes=[node])
+    assert counts(look_at(file, tmp_path)) == counts(look_at(ORIGINAL, tmp_path / "unchanged"))
+
+
 def losses_of(file, directory):
     manifest = archive.extract_archive(str(file), copy := str(directory / "copy"))
 
