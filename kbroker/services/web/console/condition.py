@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Final
 from kbroker.harness.control.errors import InvalidArgument, unknown
 
 from .operand import Number, Operand, json_text, parse_json
+from .parts import Part, Uncompared
 from .rows import PREVIEW
 from .search import Search, bytes_pattern
-from .selector import Part, Uncompared
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from .selector import Selected
+    from .parts import Selected
 
 OPERATORS: Final = ("equals", "does not equal", "contains", "is greater than", "is less than")
 _SIGNS: Final = {"is greater than": 1, "is less than": -1}

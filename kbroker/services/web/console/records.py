@@ -18,10 +18,11 @@ from .context import ROWS_MAX, Context
 from .context import Search as Text
 from .held_back import count_held_back
 from .outcomes import add_outcomes
+from .parts import Selected
 from .rows import DETAIL, export_line, table_row
 from .scan import SCAN_S, Range, Scan
 from .search import Search
-from .selector import Selected, Selector
+from .selector import Selector
 
 CONDITIONS_MAX: Final = 10
 EXPORT_CHARACTERS: Final = 4 << 20  # after that, a page of an export ends

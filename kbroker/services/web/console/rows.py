@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.client.record_json.forms import LineFormat
 
 from .operand import parse_json
-from .selector import Part
+from .parts import Part
 
 if TYPE_CHECKING:
     from kbroker.harness.control.messages import Fields
 
-    from .selector import Selected
+    from .parts import Selected
 
 
 class Limits(NamedTuple):

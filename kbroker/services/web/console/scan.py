@@ -24,7 +24,8 @@ if TYPE_CHECKING:
     from kbroker.client.records.reading import Isolation
     from kbroker.harness.control.messages import Fields
 
-    from .selector import Selected, Selector
+    from .parts import Selected
+    from .selector import Selector
 
 SCAN_S: Final = 0.4  # after that, the page has the records found so far
 MERGED_MAX: Final = 256  # partitions at a time

@@ -15,9 +15,10 @@ from trio.testing import assert_checkpoints
 
 from kbroker.client.records.reading import ConsumedRecord, FetchedBatch
 from kbroker.services.web.console.condition import OPERATORS, Condition
+from kbroker.services.web.console.parts import Part
 from kbroker.services.web.console.rows import PREVIEW, table_row
 from kbroker.services.web.console.search import Search
-from kbroker.services.web.console.selector import SAMPLE_RECORDS, Part, Selector
+from kbroker.services.web.console.selector import SAMPLE_RECORDS, Selector
 from kbroker.storage.record.batch import BatchHeader, TimestampType
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
