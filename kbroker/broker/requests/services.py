@@ -57,6 +57,8 @@ VALIDATIONS_MAX = 2
 class CloseConnection(Exception):
     """The connection must be closed instead of responding. The message says why."""
 
+    is_event: ClassVar[bool] = True  # whether a test's report lists it among the rare events
+
 
 @dataclass(slots=True, kw_only=True, eq=False, repr=False)
 class NodeServices:

@@ -266,7 +266,8 @@ class Connection:
         """Log the error that ends the connection, and close it. Implements Owner."""
         if isinstance(error, CloseConnection):
             log.info("closing the connection %s: %s", self.info.connection_id, error)
-            note_event("connection", f"{self.info.peer_host} to {self.info.listener}: {error}")
+            if error.is_event:
+                note_event("connection", f"{self.info.peer_host} to {self.info.listener}: {error}")
         elif not isinstance(error, DISCONNECTED):  # the peer may disconnect at any time
             contain(error, f"the connection {self.info.connection_id}", log)
         self.close()

@@ -468,6 +468,17 @@ def test_the_fetch_that_a_closed_consumer_has_left_behind_gets_no_record(kafka):
     assert line(kafka, "t-0 at 0").startswith("t-0 at 0 (not fetched by any client)")
 
 
+def test_a_connection_that_a_fault_rule_closes_is_not_listed_with_the_closed_connections(kafka):
+    kafka.faults.add(api="Fetch", disconnect="before")
+    for frame in (frames.request_frame(request_for.fetch("t", 0), 12, 1, "client"), b"?"):
+        with socket.create_connection((kafka.host, kafka.port), TIMEOUT_S) as client:
+            client.sendall(frames.sized(frame))
+            assert client.recv(1) == b""
+    lines = report(kafka)
+    assert "malformed request header" in lines[lines.index("Closed connections:") + 1]
+    assert "a fault rule says so" not in "".join(lines)
+
+
 def test_a_write_without_a_response_makes_no_earlier_record_one_of_this_test(kafka, monkeypatch):
     kafka.produce("t", ["old"])
     fetch(kafka, 0)

@@ -44,7 +44,7 @@ from .kept_keys import kept_keys
 from .leadership import coordinator_epochs, why_unsettled
 from .network import ControlledNetwork
 from .readers import loaded_share_partitions, matched_topics
-from .tap import CLOSED_BY_RULE, Tap
+from .tap import Tap
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Iterator
@@ -287,8 +287,7 @@ class Agent(Calls):
             LISTENER.reset(token)
 
     def _note_event(self, kind: Kind, text: str, *about: str | None) -> None:
-        if not text.endswith(CLOSED_BY_RULE):  # the journal has that, with the request
-            self._notify(HubCalls.event, event=(time.time(), kind, text, *about))
+        self._notify(HubCalls.event, event=(time.time(), kind, text, *about))
 
     def _note_auto_creation(self, topic_id: bytes, name: str) -> None:
         self._notify(HubCalls.auto_created, topic_id=topic_id)

@@ -52,9 +52,12 @@ if TYPE_CHECKING:
 
     from .network import ControlledNetwork
 
-CLOSED_BY_RULE: Final = "a fault rule says so"
 GONE_POLL_S: Final = 0.5
 _INTERNAL_CLIENTS: Final = (NODE_CLIENT_ID, LAUNCHER_CLIENT_ID)
+
+
+class _ClosedByRule(CloseConnection):
+    is_event = False  # the journal has it, with the request
 
 
 class Tap:
@@ -314,7 +317,7 @@ class Tap:
 
     def _disconnect(self, ctx: RequestContext) -> NoReturn:
         self.members.disturb(ctx.connection)
-        raise CloseConnection(CLOSED_BY_RULE)
+        raise _ClosedByRule("a fault rule says so")
 
 
 @contextmanager
