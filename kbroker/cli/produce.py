@@ -70,7 +70,7 @@ sent only if all of them match it, unless you give --stream. With `--acks all`, 
 producer is idempotent.
 
 Lines may end with LF or CRLF. A blank line is a record, except with --json or --key-separator,
-which skip it. A byte order mark is dropped, and UTF-16 and UTF-32 are converted to UTF-8. Any other
+which skip it. A byte order mark is dropped, and UTF-16 with a mark is converted to UTF-8. Any other
 encoding is sent unchanged unless --encoding names it; with --file, that causes a warning.
 
 With --json, records have the form of those in a seed file or an export (docs/control.md).

@@ -1,4 +1,4 @@
-"""Text from and for people: byte order marks in the files they save, and parts of messages."""
+"""Text from and for people: the encodings of the files they save, and parts of messages."""
 
 from __future__ import annotations
 
@@ -8,23 +8,47 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+    from webencodings import IncrementalDecoder
+
 LISTED_MAX: Final = 20  # names in a suggestion
-# UTF-32 comes first: its little-endian mark starts with that of UTF-16.
-BYTE_ORDER_MARKS: Final = {
-    codecs.BOM_UTF32_LE: "utf-32-le",
-    codecs.BOM_UTF32_BE: "utf-32-be",
-    codecs.BOM_UTF16_LE: "utf-16-le",
-    codecs.BOM_UTF16_BE: "utf-16-be",
-    codecs.BOM_UTF8: "utf-8",
-}
 
 
-def split_byte_order_mark(content: bytes) -> tuple[str | None, bytes]:
-    """Return the encoding that a byte order mark names, or None, and the content without it."""
-    for mark, encoding in BYTE_ORDER_MARKS.items():
-        if content.startswith(mark):
-            return encoding, content[len(mark) :]
-    return None, content
+def text_decoder(unmarked: str, errors: str = "strict") -> IncrementalDecoder:
+    """Return a decoder that follows a byte order mark of UTF-8 or UTF-16, and drops it.
+
+    `unmarked` is Python's name for the encoding of bytes without a mark.
+    """
+    from webencodings import Encoding, IncrementalDecoder
+
+    # Not by its label: on the web, ISO 8859-1 means Windows-1252.
+    return IncrementalDecoder(Encoding(unmarked, codecs.lookup(unmarked)), errors)
+
+
+def decode_with_encoding(
+    content: bytes, unmarked: str = "utf-8", errors: str = "strict"
+) -> tuple[str, str]:
+    """Return the text of a file that a user has saved, and the name of its encoding.
+
+    Raises UnicodeError, whose message gives the line but none of the content, which may be secret.
+    """
+    decoder = text_decoder(unmarked, errors)
+    try:
+        text = decoder.decode(content, final=True)
+    except UnicodeDecodeError as error:
+        before = error.object[: error.start].decode(error.encoding, errors)
+        problem = f"is not {error.encoding.upper()}"
+    else:
+        # UTF-32, and UTF-16 without a mark, decode without an error, but to nonsense.
+        if "\0" not in text:
+            return text, decoder.encoding.name
+        before, problem = text.partition("\0")[0], "has a null character"
+    line = before.count("\n") + 1
+    raise UnicodeError(f"line {line} {problem}. Save the file as UTF-8.")
+
+
+def decode_text(content: bytes) -> str:
+    """Decode a file as UTF-8, or as its byte order mark says. Raises UnicodeError."""
+    return decode_with_encoding(content)[0]
 
 
 def count_text(number: int, noun: str, plural: str | None = None) -> str:

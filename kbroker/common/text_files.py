@@ -5,10 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from .inputs import UserError
-from .text import split_byte_order_mark
+from .text import decode_with_encoding
 
 FILE_BYTES_MAX: Final = 256 * 1024 * 1024
-_UTF_8: Final = (None, "utf-8")
 
 
 def read_bytes(path: str, option: str) -> bytes:
@@ -28,12 +27,7 @@ def read_text(path: str, option: str, errors: str = "strict") -> str:
 
     `errors` is Python's handler for bytes that are not UTF-8.
     """
-    encoding, content = split_byte_order_mark(read_bytes(path, option))
     try:
-        return content.decode(encoding or "utf-8", errors if encoding in _UTF_8 else "strict")
-    except UnicodeDecodeError as error:
-        line = content.count(b"\n", 0, error.start) + 1
-        raise UserError(
-            f"{option} {path}, line {line}: the text is not {error.encoding.upper()}. Save the "
-            "file as UTF-8."
-        ) from error
+        return decode_with_encoding(read_bytes(path, option), errors=errors)[0]
+    except UnicodeError as error:
+        raise UserError(f"{option} {path}, {error}") from error

@@ -6,6 +6,7 @@ end of a line continues it. \\t \\n \\r \\f \\uXXXX are escapes; any other backs
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -13,10 +14,12 @@ if TYPE_CHECKING:
 
 ESCAPES = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 _BLANKS = " \t\f"
+# A character always follows: a backslash at the end of a line was taken as a continuation.
+_ESCAPE = r"(?s)\\(?:u([0-9a-fA-F]{4})|(.))"
 
 
 class MalformedEscape(ValueError):
-    """A \\u without four hexadecimal digits. The message omits them: they may be of a password."""
+    """A \\u that gives no character. The message omits its digits: they may be of a password."""
 
 
 def parse(text: str) -> dict[str, str]:
@@ -55,26 +58,20 @@ def _split(line: str) -> tuple[str, str]:
 def _unescape(text: str) -> str:
     if "\\" not in text:
         return text
-    out: list[str] = []
-    position = 0
-    while position < len(text):
-        character = text[position]
-        position += 1
-        if character != "\\":
-            out.append(character)
-            continue
-        # A character always follows: a backslash at the end of a line was taken as a continuation.
-        character = text[position]
-        position += 1
-        if character == "u":
-            digits = text[position : position + 4]
-            if len(digits) != 4 or not all(d in "0123456789abcdefABCDEF" for d in digits):
-                raise MalformedEscape(
-                    "Malformed \\uxxxx escape in the properties. Write a backslash as \\\\."
-                )
-            out.append(chr(int(digits, 16)))
-            position += 4
-        else:
-            out.append(ESCAPES.get(character, character))
     # A pair of \\u escapes may be the two halves of one character.
-    return "".join(out).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+    units = re.sub(_ESCAPE, _character, text).encode("utf-16", "surrogatepass")
+    try:
+        return units.decode("utf-16")
+    except UnicodeDecodeError:
+        raise MalformedEscape(
+            "The properties have half of a \\uxxxx surrogate pair, or bytes that are not text."
+        ) from None
+
+
+def _character(escape: re.Match[str]) -> str:
+    digits, letter = escape.groups()
+    if letter == "u":
+        raise MalformedEscape(
+            "Malformed \\uxxxx escape in the properties. Write a backslash as \\\\."
+        )
+    return chr(int(digits, 16)) if digits else ESCAPES.get(letter, letter)

@@ -106,23 +106,16 @@ class JsonInput:
     def _read_line(self, line: str | bytes) -> Iterator[Chunk]:
         self._number += 1
         if isinstance(line, bytes):
-            # As `json.loads` decodes, which drops the byte order marks of concatenated files.
-            encoding = json.detect_encoding(line)
-            errors = "surrogateescape" if encoding.startswith("utf-8") else "surrogatepass"
-            try:
-                line = line.decode(encoding, errors)
-            except UnicodeDecodeError as error:
-                raise self._encoding_error(self._number) from error
+            # Files that were joined with cat have a byte order mark at the start of each.
+            line = line.decode(errors="surrogateescape").removeprefix("\ufeff")
         if self._unfinished is None or not self._not_utf_8:
             self._not_utf_8 = 0 if line.isascii() or not NOT_UTF_8.search(line) else self._number
         for chunk in self._values(line):
             if self._not_utf_8 and not is_from_kcat(chunk.values[0]):
-                raise self._encoding_error(self._not_utf_8)
+                where = f"{self._line_name} {self._not_utf_8}"
+                raise UserError(f"{where} is not UTF-8. {self._encoding_fix}")
             if not is_progress(chunk.values[0]):
                 yield chunk
-
-    def _encoding_error(self, number: int) -> UserError:
-        return UserError(f"{self._line_name} {number} is not UTF-8. {self._encoding_fix}")
 
     def _values(self, line: str) -> Iterator[Chunk]:
         line_where, position, is_first = f"{self._line_name} {self._number}", 0, True

@@ -6,7 +6,7 @@ import logging
 import re
 from typing import TYPE_CHECKING
 
-from kbroker.common.text import split_byte_order_mark
+from kbroker.common.text import decode_with_encoding
 from kbroker.config.errors import ConfigError
 from kbroker.storage.checkpoint.java_properties import ESCAPES, MalformedEscape, parse
 
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 _ESCAPED = {ord(plain): "\\" + letter for letter, plain in ESCAPES.items()} | {92: "\\\\"}
+_JAVA_ENCODING = "iso-8859-1"
 _PATH_LINE = r"(?m)^[ \t]*([\w.]+\.(?:dirs?|file|location|path))[ \t=:](.*)"
 _LONE_BACKSLASH = r"\\(?!u[0-9a-fA-F]{4})\w"
 
@@ -33,15 +34,15 @@ def load_properties(path: str) -> dict[str, str]:
     """
     try:
         with open(path, "rb") as file:
-            encoding, content = split_byte_order_mark(file.read())
-        text = content.decode(encoding or "iso-8859-1")
+            content = file.read()
+        text, encoding = decode_with_encoding(content, _JAVA_ENCODING)
         _warn_of_backslashes(path, text)
-        properties = parse_properties(text)
+        properties = parse(text)
     except OSError as error:
         raise ConfigError(f"Cannot read {path}: {error.strerror}.") from error
-    except UnicodeDecodeError as error:
-        raise ConfigError(f"Cannot read {path}: it is not valid {error.encoding}.") from error
-    if encoding is None and not content.isascii():
+    except (UnicodeError, MalformedEscape) as error:
+        raise ConfigError(f"Cannot read {path}: {error}") from None
+    if encoding == _JAVA_ENCODING and not content.isascii():
         _warn_of_utf8(path, content, properties)
     warn_of_quotes(path, properties)
     return properties

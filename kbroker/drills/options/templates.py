@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from kbroker.common.inputs import UserError
-from kbroker.common.text import split_byte_order_mark
+from kbroker.common.text import decode_with_encoding
 from kbroker.common.text_files import read_bytes
 
 _OWNER_ONLY: Final = 0o600
@@ -24,12 +24,12 @@ class FileTemplate:
 def read_template(path: str) -> FileTemplate:
     """Read a template. Raises UserError."""
     content = read_bytes(path, "--template")
-    encoding = split_byte_order_mark(content)[0] or _encoding_without_mark(content)
     try:
         # The bytes of Latin-1 and the like pass unchanged, and placeholders are ASCII.
-        text = content.decode(encoding, "surrogateescape")
-    except UnicodeDecodeError as error:
-        raise UserError(f"--template {path}: the text is not {encoding.upper()}.") from error
+        _, encoding = decode_with_encoding(content, errors="surrogateescape")
+    except UnicodeError as error:
+        raise UserError(f"--template {path}, {error}") from error
+    text = content.decode(encoding, "surrogateescape")  # again, since the copy keeps the mark
     return FileTemplate(text, encoding, Path(path).stat().st_mode & 0o777)
 
 
@@ -57,11 +57,3 @@ def write_template(path: str, template: FileTemplate) -> None:
 def _set_mode(file: Path, mode: int) -> None:
     if stat.S_IMODE(file.stat().st_mode) != mode:
         file.chmod(mode)
-
-
-def _encoding_without_mark(content: bytes) -> str:
-    """Recognize UTF-16 by the zero byte in each of its ASCII characters."""
-    even, odd = content[::2].count(0), content[1::2].count(0)
-    if 4 * max(even, odd) <= len(content):
-        return "utf-8"
-    return "utf-16-be" if even > odd else "utf-16-le"

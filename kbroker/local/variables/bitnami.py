@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.network.local_hosts import is_loopback
 from kbroker.common.security.credentials import SCRAM_BY_NAME
+from kbroker.common.text import decode_text
 from kbroker.config import ConfigError
 from kbroker.config.files.listener_texts import (
     VOTERS,
@@ -242,6 +243,8 @@ def _certificate(name: str) -> str:
 
 def _read(path: str, variable: str) -> str:
     try:
-        return read_file(path).decode("utf-8-sig", "replace")
+        return decode_text(read_file(path))
+    except UnicodeError as error:
+        raise ConfigError(f"{variable}: cannot read {path}: {error}") from error
     except OSError as error:
         raise ConfigError(f"{variable}: cannot read {path}: {error.strerror or error}.") from error

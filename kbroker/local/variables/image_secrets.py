@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, Final
 
-from kbroker.common.text import split_byte_order_mark
+from kbroker.common.text import decode_text
 from kbroker.config.errors import ConfigError
 from kbroker.config.files.image_conventions import java_option_settings
 from kbroker.config.files.listener_texts import controller_name, inter_broker_name, protocols_in_use
@@ -80,11 +80,8 @@ def _password(variable: str, path: str) -> str | None:
     try:
         with open(path, "rb") as file:
             content = file.read(PASSWORD_BYTES_MAX + 1)
-        if len(content) > PASSWORD_BYTES_MAX:
-            return None
-        encoding, content = split_byte_order_mark(content)
-        return content.decode(encoding or "utf-8").rstrip("\r\n")
-    except UnicodeDecodeError:
+        return decode_text(content).rstrip("\r\n") if len(content) <= PASSWORD_BYTES_MAX else None
+    except UnicodeError:
         return None
     except OSError as error:
         # Without the path: the variable is often set to the password itself by mistake.

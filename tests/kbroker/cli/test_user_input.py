@@ -11,9 +11,10 @@ import pytest
 from kbroker.cli.groups.offsets_file import read_offsets_file
 from kbroker.cli.shared.streams.text_input import Transcoder
 from kbroker.common.inputs import UserError, parse_address
+from kbroker.config import ConfigError
 from kbroker.config.files.properties import load_properties
 
-MARKED = ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le"]
+MARKED = ["utf-8", "utf-16-le", "utf-16-be"]
 
 
 @pytest.fixture
@@ -95,6 +96,45 @@ def test_input_files_with_a_byte_order_mark_and_crlf_are_accepted(terminal, topi
 def test_input_with_a_byte_order_mark_is_transcoded_when_it_arrives_byte_by_byte(encoding):
     chunks = [bytes([byte]) for byte in "\ufeffé😀\n".encode(encoding)]
     assert b"".join(map(Transcoder(None).convert, [*chunks, b""])) == "é😀\n".encode()
+
+
+@pytest.mark.parametrize("line", [b"\n", b"a\n", b"\xff\n"])
+def test_a_first_line_that_is_shorter_than_a_byte_order_mark_is_not_held_back(line):
+    transcoder = Transcoder(None)
+    assert transcoder.convert(line) == line
+    assert transcoder.convert(bytes(range(256))) == bytes(range(256))
+
+
+def test_latin_1_is_converted_if_it_is_named():
+    assert Transcoder("iso-8859-1").convert(b"jos\xe9\x80\n") == "josé\x80\n".encode()
+
+
+def test_a_properties_file_without_a_mark_is_latin_1_and_not_windows_1252(saved):
+    assert load_properties(saved("a=é\x80\x81", "latin-1")) == {"a": "é\x80\x81"}
+
+
+@pytest.mark.parametrize(
+    ("content", "problem"),
+    [
+        (b"\xef\xbb\xbfa\nb\xe9\n", "line 2 is not UTF-8"),
+        ("\ufeff\u0a0a\nb\n".encode("utf-16-le") + b"c", "line 3 is not UTF-16-LE"),
+        ("\ufeffa\n".encode("utf-32-le"), "line 1 has a null character"),
+    ],
+)
+def test_a_file_that_is_not_what_its_mark_says_is_refused_by_name(
+    terminal, topic, tmp_path, content, problem
+):
+    (path := tmp_path / "saved").write_bytes(content)
+    with pytest.raises(UserError, match=f"saved, {problem}. Save the file as UTF-8"):
+        read_offsets_file(str(path))
+    with pytest.raises(ConfigError, match=f"saved: {problem}"):
+        load_properties(str(path))
+    assert f"--file {path} " in terminal.run("produce", topic, "--file", str(path), status=1)
+
+
+def test_a_properties_file_in_utf_16_without_a_mark_is_refused(saved):
+    with pytest.raises(ConfigError, match="null character"):
+        load_properties(saved("log.dirs=data\n", "utf-16-le"))
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "cp1252", "utf-16-le"])

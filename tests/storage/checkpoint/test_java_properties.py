@@ -28,7 +28,7 @@ from kbroker.storage.checkpoint.java_properties import MalformedEscape, parse
         ("\\u0041=\\u00C9\\u00e9f", {"A": "Ééf"}),
         ("a=\\u00\\\n  41", {"a": "A"}),
         ("a=\\\\u12", {"a": "\\u12"}),
-        ("a=\\ud83dx", {"a": "\ufffdx"}),
+        ("a=\\ud83d\\ude00", {"a": "😀"}),
         ("a=1\x852\u20283", {"a": "1\x852\u20283"}),
     ],
 )
@@ -41,6 +41,12 @@ def test_an_escape_without_four_hexadecimal_digits_is_refused_and_not_quoted(dig
     with pytest.raises(MalformedEscape, match="Malformed") as refused:
         parse(f"password=\\u{digits}")
     assert "12" not in str(refused.value)
+
+
+@pytest.mark.parametrize("value", ["\\ud83dx", "\\ude00", "\\t\udcfc"])
+def test_half_of_a_character_is_refused_and_not_replaced(value):
+    with pytest.raises(MalformedEscape, match="half of a"):
+        parse(f"password={value}")
 
 
 def test_backslashes_before_the_end_of_a_line_or_of_the_text_leave_only_their_pairs():

@@ -70,7 +70,9 @@ class LineSplitter:
     """Splits chunks of input into lines, and keeps an incomplete line for the next chunk."""
 
     def __init__(self, arguments: argparse.Namespace) -> None:
-        self._transcoder = None if arguments.binary else Transcoder(arguments.encoding)
+        self._transcoder = (
+            None if arguments.binary else Transcoder(arguments.encoding, arguments.file)
+        )
         self._is_binary: bool = arguments.binary
         self._expects_text = arguments.file is not None and not (arguments.binary or arguments.json)
         self._pending = bytearray()

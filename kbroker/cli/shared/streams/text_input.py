@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import argparse
-import codecs
 
 from kbroker.common.inputs import UserError
-from kbroker.common.text import BYTE_ORDER_MARKS, split_byte_order_mark
+from kbroker.common.text import text_decoder
+
+_UNCHANGED = "iso-8859-1"  # each byte is a character
+_MARK_BYTES_MAX = 3
 
 
 def text_encoding(name: str) -> str:
@@ -24,28 +26,25 @@ class Transcoder:
     A stream with neither passes unchanged.
     """
 
-    def __init__(self, encoding: str | None) -> None:
-        self._encoding = encoding
-        self._start: bytes | None = b""  # held back while it may be part of a mark
-        self._decoder: codecs.IncrementalDecoder | None = None
+    def __init__(self, encoding: str | None, path: str | None = None) -> None:
+        self._name = "Standard input" if path is None else f"--file {path}"
+        self._is_named = encoding is not None
+        self._decoder = text_decoder(encoding or _UNCHANGED)
+        self._size = 0
 
     def convert(self, chunk: bytes) -> bytes:
         """Convert the next chunk; an empty one is the end. Raises UserError for invalid text."""
-        is_last = not chunk
-        if self._start is not None:
-            self._start += chunk
-            if not is_last and any(mark.startswith(self._start) for mark in BYTE_ORDER_MARKS):
-                return b""
-            marked, chunk = split_byte_order_mark(self._start)
-            self._start = None
-            self._encoding = marked or self._encoding
-            if self._encoding is not None:
-                self._decoder = codecs.getincrementaldecoder(self._encoding)()
-        if self._decoder is None:
-            return chunk
+        self._size += len(chunk)
+        # The decoder waits for the bytes that a mark may have, but a short line is due at once.
+        is_short_line = self._size < _MARK_BYTES_MAX and chunk.endswith(b"\n")
         try:
-            return self._decoder.decode(chunk, is_last).encode()
-        except UnicodeError as error:
-            raise UserError(
-                f"The input is not valid {self._encoding}. --binary sends its bytes unchanged."
-            ) from error
+            text: str = self._decoder.decode(chunk, final=is_short_line or not chunk)
+            if not text or (self._decoder.encoding.name == _UNCHANGED and not self._is_named):
+                return text.encode(_UNCHANGED)
+            # The mark of UTF-32 begins with that of UTF-16.
+            if "\0" not in text or not self._decoder.encoding.name.startswith("utf-16"):
+                return text.encode()
+            problem = "has a null character. Save it as UTF-8"
+        except UnicodeError:
+            problem = f"is not valid {self._decoder.encoding.name}"
+        raise UserError(f"{self._name} {problem}. --binary sends its bytes unchanged.")

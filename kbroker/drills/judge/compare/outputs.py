@@ -12,7 +12,7 @@ import re
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
-from kbroker.common.text import cut, printable, split_byte_order_mark
+from kbroker.common.text import cut, printable
 from kbroker.drills.seed.ids import is_binary
 
 if TYPE_CHECKING:
@@ -87,13 +87,9 @@ def place_name(source: str) -> str:
 
 
 def parse_lines(printed: bytes, source: str = LINES) -> list[Output]:
-    """Split the output of `--results` into results. It is UTF-8 unless a BOM says otherwise."""
-    encoding, content = split_byte_order_mark(printed)
-    # A stored record can begin with the bytes of a mark. The line ends then show that it is none.
-    if encoding is None or (b"\n" in content and "\n".encode(encoding) not in content):
-        encoding, content = "utf-8", printed
-    text = content.decode(encoding, "backslashreplace")
-    # Files that were joined with cat have a mark at the start of each.
+    """Split the output of `--results` into results. Bytes that are not UTF-8 are escaped."""
+    text = printed.decode(errors="backslashreplace")
+    # Files that were joined with cat have a byte order mark at the start of each.
     lines = (each.strip(" \t\ufeff") for each in re.split(r"\r\n?|\n", text))
     return [
         Output(source, None, each.encode()) for each in lines if not _DECORATION.fullmatch(each)

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
-from kbroker.common.text import split_byte_order_mark
 from kbroker.drills.judge.compare.counting import without
 from kbroker.drills.judge.compare.outputs import parse_lines
 from kbroker.drills.processes import run_shell
@@ -75,8 +74,7 @@ class Lines:
     def _take(self, source: str, printed: bytes) -> None:
         before, self._printed[source] = self._printed[source], printed
         # Most commands only append. Parsing just the new lines keeps late rounds as cheap as early.
-        is_plain = before.endswith(b"\n") and split_byte_order_mark(before)[0] is None
-        if is_plain and printed.startswith(before):
+        if before.endswith(b"\n") and printed.startswith(before):
             for each in parse_lines(printed[len(before) :], source):
                 self._ledger.add(each)
         else:

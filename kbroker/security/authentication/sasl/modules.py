@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.common.text import split_byte_order_mark
+from kbroker.common.text import decode_text
 from kbroker.config import BrokerConfig, ConfigError
 
 from .jaas import JaasError, LoginModule, parse_module, parse_sections
@@ -71,8 +71,8 @@ def find_jaas(settings: SecuritySettings, sections: tuple[str, ...]) -> Jaas:
         elif path := settings[BrokerConfig.kbroker_jaas_file]:
             jaas = Jaas(f"{BrokerConfig.kbroker_jaas_file.name} ({path}, {' or '.join(sections)})")
             jaas.modules.extend(_section(settings, sections))
-    except JaasError as error:
-        raise jaas.error(error) from error
+    except (JaasError, UnicodeError) as error:
+        raise jaas.error(str(error).removesuffix(".")) from error
     for module in jaas.modules:
         if module.name not in LOGIN_MODULES.values():
             raise jaas.error(f"kbroker cannot run the login module {module.name}")
@@ -80,8 +80,7 @@ def find_jaas(settings: SecuritySettings, sections: tuple[str, ...]) -> Jaas:
 
 
 def _section(settings: SecuritySettings, names: tuple[str, ...]) -> list[LoginModule]:
-    encoding, content = split_byte_order_mark(settings.read(BrokerConfig.kbroker_jaas_file))
-    sections = parse_sections(content.decode(encoding or "utf-8", "replace"))
+    sections = parse_sections(decode_text(settings.read(BrokerConfig.kbroker_jaas_file)))
     modules = next((sections[name] for name in names if name in sections), [])
     for module in modules:
         for option, value in module.options.items():

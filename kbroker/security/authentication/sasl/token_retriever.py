@@ -7,6 +7,7 @@ from base64 import b64encode
 from typing import TYPE_CHECKING
 from urllib.parse import urlencode
 
+from kbroker.common.text import decode_text
 from kbroker.config import BrokerConfig as Keys
 from kbroker.security.authentication.errors import AuthenticationError
 
@@ -68,7 +69,7 @@ class TokenRetriever:
         if now_ms >= self._refresh_ms:
             try:
                 token = await self._retrieve()
-            except EndpointError as error:
+            except (EndpointError, UnicodeError) as error:
                 raise AuthenticationError(f"{self._endpoint.key_name}: {error}") from error
             # This also keeps a file that holds no token from being sent to the broker.
             claims = decode_part(token.partition(".")[2].partition(".")[0])
@@ -80,7 +81,7 @@ class TokenRetriever:
 
     async def _retrieve(self) -> str:
         if self._endpoint.is_file:
-            return (await self._endpoint.read()).decode(errors="replace").strip()
+            return decode_text(await self._endpoint.read()).strip()
         content = await self._endpoint.read(urlencode(self._form), self._headers)
         try:
             return str(json.loads(content)["access_token"])

@@ -3,6 +3,7 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.common.inputs import UserError
 from kbroker.drills.options.templates import read_template, write_template
 
 TEXT = "# café\r\nport={port}\rlast\n"
@@ -21,14 +22,20 @@ def written(folder, content=b"{port}", mode=0o644):
 @pytest.mark.parametrize(
     ("mark", "encoding"),
     [
-        *((mark, each) for mark in ("", "\ufeff") for each in ("utf-8", "utf-16-le", "utf-16-be")),
-        ("\ufeff", "utf-32-le"),
+        *(("\ufeff", each) for each in ("utf-8", "utf-16-le", "utf-16-be")),
+        ("", "utf-8"),
         ("", "cp1252"),
     ],
 )
 def test_a_template_keeps_its_encoding_and_its_line_ends(tmp_path, mark, encoding):
     file = written(tmp_path, (mark + TEXT).encode(encoding))
     assert file.read_bytes() == (mark + TEXT.replace("{port}", "81")).encode(encoding)
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be", "utf-32"])
+def test_a_template_whose_placeholders_would_not_be_found_is_refused(tmp_path, encoding):
+    with pytest.raises(UserError, match=r"a\.in, line 1 has a null character\. Save the file as"):
+        written(tmp_path, TEXT.encode(encoding))
 
 
 @pytest.mark.parametrize("mode", [0o600, 0o400, 0o644, 0o755])

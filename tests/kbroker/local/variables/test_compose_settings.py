@@ -173,6 +173,12 @@ SASL = {
 }
 
 
+def test_a_password_file_of_bitnami_that_is_not_utf_8_is_refused(config, tmp_path):
+    (tmp_path / "secret").write_bytes(b"m\xfcller")
+    with pytest.raises(UserError, match=r"PASSWORD_FILE: .*secret: line 1 is not UTF-8"):
+        config(**SASL, INTER_BROKER_PASSWORD_FILE=f"{tmp_path}/secret")
+
+
 def test_bitnamis_users_are_set_for_the_listeners_of_their_role(config, tmp_path):
     (tmp_path / "secret").write_text("3\n")
     found = config(

@@ -22,6 +22,7 @@ from kbroker.broker.node.errors import StartupError
 from kbroker.broker.node.security.authentication import NodeAuthentication
 from kbroker.client.errors import AuthenticationFailed
 from kbroker.config import BrokerConfig, ConfigError
+from kbroker.security.authentication.errors import AuthenticationError
 from kbroker.security.authentication.sasl.unsecured_tokens import unsecured_token
 from kbroker.security.authentication.sides import client_security
 from tests.kbroker.broker.context import TrioClock
@@ -468,6 +469,13 @@ async def test_an_elliptic_key_verifies_only_the_algorithm_of_its_curve(
         message = b".".join(base64url_encode(json.dumps(each).encode()) for each in parts)
         token = message + b"." + base64url_encode(signer.sign(message, key))
         assert await is_accepted(rig, tmp_path, token.decode()) == is_valid
+
+
+async def test_a_token_file_that_is_not_utf_8_is_refused(tmp_path):
+    (file := tmp_path / "token").write_bytes(signed(claims(0)).encode() + b"\xff")
+    properties = {"security.protocol": "SASL_PLAINTEXT", **retrieving(file.as_uri())}
+    with pytest.raises(AuthenticationError, match=r"endpoint\.url: line 1 is not UTF-8"):
+        await client_security(properties, TrioClock()).sasl.begin()
 
 
 async def test_a_token_that_was_retrieved_while_the_clock_was_ahead_is_replaced_once_expired(

@@ -146,6 +146,14 @@ async def test_the_ssl_and_jaas_variables_of_the_apache_docker_image_are_honored
     assert load_trusted(SecuritySettings(as_trust_store)) == [CERTIFICATE]
 
 
+async def test_a_jaas_file_with_a_password_that_is_not_utf_8_is_refused(tmp_path):
+    text = f"KafkaServer {{\n{jaas('PLAIN', user_alice=PASSWORD[:6] + 'ü')} }};"
+    (file := tmp_path / "jaas").write_bytes(text.encode("latin-1"))
+    error = await start_error({PLAIN_JAAS: None, "kbroker.jaas.file": str(file)})
+    assert str(file) in error
+    assert "line 2 is not UTF-8" in error
+
+
 def test_a_client_with_credentials_does_not_fall_back_to_plaintext():
     with pytest.raises(ConfigError, match=r"security\.protocol"):
         client_security(login("PLAIN"), clock=None)

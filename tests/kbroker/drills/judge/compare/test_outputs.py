@@ -1,6 +1,5 @@
 import pytest
 
-from kbroker.common.text import BYTE_ORDER_MARKS
 from kbroker.drills.faults.definitions.inputs import UNREADABLE_BYTES
 from kbroker.drills.judge.compare.outputs import (
     Identifier,
@@ -22,8 +21,6 @@ from tests.kbroker.drills.samples import lines, record
         "\n  a,é \t\n\n \nb,2\n\n".encode(),
         "a,é\r\nb,2\r\n".encode("utf-8-sig"),
         "a,é\n".encode("utf-8-sig") + "b,2\n".encode("utf-8-sig"),
-        "a,é\r\nb,2\r\n".encode("utf-16"),
-        "\ufeffa,é\nb,2\n".encode("utf-16-be"),
         "-----+----\n a,é\n b,2\n(2 rows)\n\n".encode(),
     ],
 )
@@ -35,7 +32,7 @@ def test_lines_that_are_not_utf_8_stay_distinct():
     assert parse_lines("é\nè\n".encode("cp1252")) == lines("\\xe9", "\\xe8")
 
 
-@pytest.mark.parametrize("start", [UNREADABLE_BYTES, *BYTE_ORDER_MARKS])
+@pytest.mark.parametrize("start", [UNREADABLE_BYTES, b"\xfe\xff", b"\xef\xbb\xbf"])
 def test_a_line_that_only_begins_like_a_byte_order_mark_does_not_hide_later_ones(start):
     assert parse_lines(start + b"x\na,1\nb,2\n")[1:] == lines("a,1", "b,2")
 
