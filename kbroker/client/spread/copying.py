@@ -16,7 +16,6 @@ import trio
 from kbroker.client.admin.group_offsets import commit_offsets
 from kbroker.client.admin.groups import committed_offsets
 from kbroker.client.errors import BrokerError, ClientError
-from kbroker.client.records.partitioner import partition_for_key
 from kbroker.client.records.producer import BATCH_BYTES, CopiedBatch
 from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for, told_of
 from kbroker.client.transactional_producer import TransactionalProducer
@@ -192,7 +191,7 @@ class _Spreading:
         self._done = 0
         self._records = 0
         self._size_bytes = 0
-        self._partition_for_key = lru_cache(KEYS_REMEMBERED)(partition_for_key)
+        self._partition_for_key = lru_cache(KEYS_REMEMBERED)(scanner.partition_for_key)
         left = {where: at for where, at in starts.items() if at < ends[where]}
         self._reader = Reader(cluster, left, Isolation.READ_COMMITTED)
 

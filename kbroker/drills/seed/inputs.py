@@ -16,12 +16,12 @@ from math import ceil
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.client.record_json.forms import GivenRecord
-from kbroker.client.records.partitioner import partition_for_key
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.batches import Batch
 from kbroker.harness.control.entries import Transaction
 from kbroker.harness.control.errors import unknown
 from kbroker.harness.control.seed import records_of, with_records
+from kbroker.storage.record.scanning import scanner
 
 from .ids import FIRST_MAX, FIRST_MIN, ID_MARK, ROUND_MARK, Ids
 
@@ -238,7 +238,7 @@ def _placed(entries: Iterable[Entry], partition_count: int, start_ms: int) -> li
         if partition is None and record.key is None:
             partition = next(keyless) % partition_count
         elif partition is None and record.key is not None:
-            partition = partition_for_key(record.key, partition_count)
+            partition = scanner.partition_for_key(record.key, partition_count)
         if record.timestamp_ms is not None:
             timestamp_ms = record.timestamp_ms
         return record._replace(partition=partition, timestamp_ms=timestamp_ms)

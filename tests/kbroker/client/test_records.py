@@ -9,11 +9,11 @@ import pytest
 
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.record_json.forms import GivenRecord
-from kbroker.client.records.partitioner import partition_for_key
 from kbroker.client.records.producer import Producer
 from kbroker.client.records.reading import BEGINNING, END, ConsumedRecord, Reader, offsets_for
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.scanning import scanner
 
 from .simulated_cluster import cluster_of
 
@@ -58,7 +58,7 @@ async def test_produced_records_are_read_back_with_each_codec(codec: Codec) -> N
             assert record.key is not None
             assert record.value == b"v" + record.key
             assert record.timestamp_ms == NOW_MS + int(record.key)
-            assert record.partition == partition_for_key(record.key, 3)
+            assert record.partition == scanner.partition_for_key(record.key, 3)
 
 
 async def test_records_keep_their_order_within_a_partition() -> None:

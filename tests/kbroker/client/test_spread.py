@@ -18,7 +18,6 @@ from kbroker.client.cluster import Cluster, connect
 from kbroker.client.errors import ClientError
 from kbroker.client.group_member import joined
 from kbroker.client.records import reading as records
-from kbroker.client.records.partitioner import partition_for_key
 from kbroker.client.records.producer import Producer
 from kbroker.client.records.reading import (
     BEGINNING,
@@ -37,6 +36,7 @@ from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.config.topic import topic_keys
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.scanning import scanner
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from tests.kbroker.broker.context import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
 from tests.sim.simulator.broker import Machine
@@ -165,7 +165,7 @@ async def test_spread_by_key_uses_the_default_partitioner_and_keeps_each_keys_or
         last: dict[bytes, int] = {}
         for record in await read_all(cluster, "wide"):
             if record.key is not None:
-                assert record.partition == partition_for_key(record.key, 30)
+                assert record.partition == scanner.partition_for_key(record.key, 30)
                 number = int(record.value or b"")
                 assert last.get(record.key, -1) < number
                 last[record.key] = number

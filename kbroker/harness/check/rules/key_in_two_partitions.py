@@ -7,10 +7,10 @@ from collections import deque
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.client.records.partitioner import murmur2
 from kbroker.harness.check.client_fixes import advice, client_text
 from kbroker.harness.check.libraries import FRAMEWORKS, LIBRARIES
 from kbroker.harness.check.rule import GRACE_S, CheckRule, Table
+from kbroker.storage.record.scanning import scanner
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -39,7 +39,7 @@ def _fnv_1a(key: bytes) -> int:
 
 
 _HASHES: Final[dict[str, Callable[[bytes], int]]] = {
-    "murmur2": lambda key: murmur2(key) & 0x7FFFFFFF,
+    "murmur2": lambda key: scanner.murmur2(key) & 0x7FFFFFFF,
     "CRC32": zlib.crc32,
     "FNV-1a": _fnv_1a,
 }

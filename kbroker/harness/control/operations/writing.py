@@ -10,7 +10,6 @@ from kbroker.client.admin.transactions import list_transactions
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import ClientError
 from kbroker.client.record_json.forms import GivenRecord
-from kbroker.client.records.partitioner import partition_for_key
 from kbroker.client.records.producer import BATCH_BYTES, Producer
 from kbroker.client.records.reading import END, offsets_for
 from kbroker.client.transactional_producer import TransactionalProducer
@@ -23,6 +22,7 @@ from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.polling import SETTLE_S, wait_until
 from kbroker.harness.control.seed import named_partitions
 from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.scanning import scanner
 
 
 def check_partition(topic: str, partition: int | None, count: int) -> None:
@@ -112,7 +112,9 @@ def _by_partition(batch: Batch, partition_count: int) -> Iterator[Batch]:
     for each in batch.records:
         if (index := each.partition) is None:
             key = each.key
-            index = batch.partition if key is None else partition_for_key(key, partition_count)
+            index = (
+                batch.partition if key is None else scanner.partition_for_key(key, partition_count)
+            )
         found.setdefault(index, []).append(each)
     return (batch._replace(records=records, partition=index) for index, records in found.items())
 

@@ -5,13 +5,13 @@ import avro.io
 import avro.schema
 import pytest
 
-from kbroker.client.records.partitioner import partition_for_key
 from kbroker.common.inputs import UserError
 from kbroker.drills.seed.inputs import Input, Template, ordered_keys, portions_of
 from kbroker.drills.seed.loading import drill_seed
 from kbroker.harness.control.entries import Gap, Transaction
 from kbroker.harness.control.seed import Seed
 from kbroker.services.registry import encode_seed
+from kbroker.storage.record.scanning import scanner
 from tests.kbroker.drills.samples import copy_of, given
 
 COUNTS = {"a": 1, "b": 1, "prices": 1}
@@ -125,7 +125,13 @@ def test_records_get_the_partition_and_timestamp_that_they_lack():
     ]
     template = Template(Seed([], {"a": [*entries, Transaction(True, [given(None)], 0)]}), None)
     copy = template.copy({"a": 7})
-    assert [each.partition for each in copy.records] == [partition_for_key(b"k", 7), 0, 1, 5, 2]
+    assert [each.partition for each in copy.records] == [
+        scanner.partition_for_key(b"k", 7),
+        0,
+        1,
+        5,
+        2,
+    ]
     first, *times = (each.timestamp_ms for each in copy.records)
     assert (times, copy.inputs[4].entry) == ([first + 1, first + 2, 5, first + 4], Gap(1, 0))
 

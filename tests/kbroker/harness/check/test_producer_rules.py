@@ -4,11 +4,11 @@ import zlib
 
 import pytest
 
-from kbroker.client.records.partitioner import partition_for_key
 from kbroker.harness.check import recent
 from kbroker.harness.check.events import LOST, Described, Place
 from kbroker.harness.check.logs import LogBatch
 from kbroker.harness.check.rules import key_in_two_partitions
+from kbroker.storage.record.scanning import scanner
 
 from .story import OTHER, Story
 
@@ -208,7 +208,7 @@ class TestKeyInTwoPartitions:
     @pytest.mark.parametrize(("is_compacted", "level"), [(True, "error"), (False, "warning")])
     def test_the_finding_names_the_hash_function_of_each_producer(self, story, is_compacted, level):
         self.put(story, "tea", zlib.crc32(b"tea") % 6, client="rdkafka", is_compacted=is_compacted)
-        self.put(story, "tea", partition_for_key(b"tea", 6), is_compacted=is_compacted)
+        self.put(story, "tea", scanner.partition_for_key(b"tea", 6), is_compacted=is_compacted)
         (found,) = story.findings()
         assert (found.level, found.client_id) == (level, "rdkafka")
         assert '(librdkafka) hashes with CRC32, and client "app" hashes with murmur2' in found.cause
@@ -226,7 +226,7 @@ class TestKeyInTwoPartitions:
     @pytest.mark.parametrize("is_first", [True, False])
     def test_a_named_partition_that_fits_a_hash_by_chance_is_no_mismatch(self, story, is_first):
         named = zlib.crc32(b"tea") % 6
-        writes = [(named, "rdkafka"), (partition_for_key(b"tea", 6), "app")]
+        writes = [(named, "rdkafka"), (scanner.partition_for_key(b"tea", 6), "app")]
         for partition, client in writes if is_first else reversed(writes):
             self.put(story, "tea", partition, client=client, is_compacted=True)
         assert "may also just name its partitions" in story.findings(is_final=False)[0].cause
@@ -244,12 +244,12 @@ class TestKeyInTwoPartitions:
         assert [each.count for each in story.findings()] == [2]
 
     def test_the_hash_of_sarama_is_named(self, story):
-        self.put(story, "a", partition_for_key(b"a", 1000), partition_count=1000)
+        self.put(story, "a", scanner.partition_for_key(b"a", 1000), partition_count=1000)
         self.put(story, "a", 76, partition_count=1000, client="sarama")  # FNV-1a is 0xE40C292C
         assert "FNV-1a" in story.findings()[0].cause
 
     def test_explicit_partitions_are_only_a_warning_on_a_compacted_topic(self, story):
-        self.put(story, "tea", partition_for_key(b"tea", 6), is_compacted=True)
+        self.put(story, "tea", scanner.partition_for_key(b"tea", 6), is_compacted=True)
         self.put(story, "tea", zlib.crc32(b"tea") % 6, is_compacted=True, client="other")
         assert story.levels() == ["warning"]
 
@@ -275,9 +275,9 @@ class TestKeyInTwoPartitions:
     @pytest.mark.parametrize(("told", "levels"), [(5, []), (6, ["warning"]), (0, ["warning"])])
     def test_a_producer_may_learn_late_of_new_partitions(self, story, told, levels):
         story.tell(Described, {"orders": told})
-        assert partition_for_key(b"tea", 5) != partition_for_key(b"tea", 6)
+        assert scanner.partition_for_key(b"tea", 5) != scanner.partition_for_key(b"tea", 6)
         for count in (5, 6):
-            self.put(story, "tea", partition_for_key(b"tea", count))
+            self.put(story, "tea", scanner.partition_for_key(b"tea", count))
         assert story.levels() == levels
 
     @pytest.mark.parametrize(("topic_id", "levels"), [(b"id", []), (b"former", ["warning"])])
@@ -288,7 +288,7 @@ class TestKeyInTwoPartitions:
         for _ in range(2):
             story.checker.clear()
         for count in (5, 6):
-            self.put(story, "tea", partition_for_key(b"tea", count))
+            self.put(story, "tea", scanner.partition_for_key(b"tea", count))
         assert story.levels() == levels
 
     @pytest.mark.parametrize(("key", "levels"), [("b", []), ("c", ["warning"])])

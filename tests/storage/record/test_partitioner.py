@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.client.records.partitioner import murmur2, partition_for_key
 from kbroker.storage.record import scanner as uncompiled
+from kbroker.storage.record.scanning import scanner
 
 
 @pytest.mark.parametrize(
@@ -26,8 +26,8 @@ from kbroker.storage.record import scanner as uncompiled
     ],
 )
 def test_murmur2_matches_the_java_client(key: str, expected: int) -> None:
-    assert murmur2(key.encode()) == uncompiled.murmur2(key.encode()) == expected
+    assert scanner.murmur2(key.encode()) == uncompiled.murmur2(key.encode()) == expected
 
 
 def test_the_partition_is_the_positive_hash_modulo_the_count() -> None:
-    assert partition_for_key(b"foobar", 10) == (3504634814 & 0x7FFFFFFF) % 10
+    assert scanner.partition_for_key(b"foobar", 10) == (3504634814 & 0x7FFFFFFF) % 10
