@@ -65,3 +65,10 @@ class Access(Mark):
     AUTO_CREATING = "needs the right to create topics, if the broker creates them"
     KEEPS_OUT = "if this test's assertion fails, a client without a valid login is served"
     NO_LOGIN = "its requests come before the login, and any way to refuse them will do"
+
+
+class Rule(Mark):
+    """The rule that a step breaks, where Kafka's error code stands for many. Each is a cause."""
+
+    ASSIGNMENT = "an assignment beside a count of partitions or replicas"
+    BROKER_CONFIG = "a broker's configs"

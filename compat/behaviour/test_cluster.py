@@ -25,6 +25,7 @@ NOT_ASKED = -(2**31)
 
 
 @pytest.mark.parametrize("version", versions(DescribeClusterRequest))
+@pytest.mark.shows("Metadata.cluster_id")
 def test_describe_cluster_returns_the_same_cluster_id_and_broker_as_metadata(
     raw: RawClient, broker: Broker, version: int
 ) -> None:

@@ -145,6 +145,8 @@ def _aligned(expected: Tree, actual: Tree, path: str, orders: list[Field]) -> Tr
 
 
 def _identity(entry: Tree) -> str:
+    if isinstance(entry, list) and entry[1:] and isinstance(entry[1], dict):
+        return str(entry[0])  # the error code of a part of Metadata's topics
     if not isinstance(entry, dict):
         return ""
     return " ".join(str(entry[name]) for name in IDENTITY if name in entry)

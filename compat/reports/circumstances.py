@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.compare import path_below
@@ -27,6 +27,7 @@ NAMES_OF_ENTRIES = (
     *("resource_type", "resource_name", "feature", "key", "mechanism", "path"),
 )
 DENIALS = {code.name for code in ErrorCode if code.name.endswith("_AUTHORIZATION_FAILED")}
+NO_ID = bytes(16).hex()
 LOGIN_FAILURES = {"SASL_AUTHENTICATION_FAILED", "ILLEGAL_SASL_STATE"}
 
 
@@ -94,6 +95,26 @@ def _entry_name(list_name: str, entry: Tree) -> str:
 
 def error_codes(tree: Tree) -> set[str]:
     return {str(value) for name, value in leaves(tree) if name.endswith("error_code")}
+
+
+def codes_of_an_entry(difference: Difference) -> tuple[str, ...]:
+    """Return both error codes of a topic to which the brokers give different ones, or nothing.
+
+    Such entries may not be paired, since a topic with an error lacks its id or its name, and some
+    lists are normalised by error code.
+    """
+    theirs, ours = map(_codes_by_entry, (difference.expected, difference.actual))
+    differing = (key for key in theirs if key in ours and theirs[key].isdisjoint(ours[key]))
+    return next(((min(theirs[key]), min(ours[key])) for key in differing), ())
+
+
+def _codes_by_entry(response: Tree) -> dict[str, set[str]]:
+    found = defaultdict(set)
+    for one in structs(response):
+        for key in (one.get("name"), one.get("topic_id")):
+            if key and key != NO_ID and "error_code" in one:
+                found[key].add(one["error_code"])
+    return found
 
 
 def errors_met(difference: Difference) -> set[str]:

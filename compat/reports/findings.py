@@ -6,13 +6,10 @@ from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from kbroker.common.text import cut
-
 from .areas import area_of_api
 from .baseline import keyed_fields
 from .grouping import Symptom, grouped
 from .impact import Severity, causes
-from .labels import readable_text
 from .results import BROKER_FAILS
 from .stock_clients import clients_of_test, oddity, senders
 
@@ -83,8 +80,7 @@ def findings_of(checks: Sequence[Check], baseline: Baseline) -> list[DifferenceG
     for one in found:
         if titles[one.is_accepted, one.cause.title] > 1:
             first = one.symptoms[0]
-            said = next(filter(None, (each.message for each in one.symptoms)), "")
-            which = first.odd or cut(readable_text(said), 120) or first.scenario
+            which = first.rule or first.odd or first.scenario
             one.cause = replace(one.cause, title=f"{one.cause.title} ({which})")
     found.sort(key=lambda one: (one.cause.severity, -one.count, one.cause.title))
     return sorted(found, key=lambda one: (one.is_accepted, one.example.place != BROKER_FAILS))

@@ -14,11 +14,11 @@ from enum import IntEnum
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from kbroker.compat.compare import ABSENT, GARBLED, SILENT
-from kbroker.compat.marks import Unsent
+from kbroker.compat.compare import GARBLED, SILENT
+from kbroker.compat.marks import Rule, Unsent
 
 from .circumstances import error_codes, errors_met, leaves
-from .impact import WORDING, Cause, Severity, leaf, outcome_of
+from .impact import WORDING, Cause, Severity, is_of_entries, leaf, outcome_of
 from .results import BROKER_FAILS, NULL_OR_EMPTY
 from .tables import table
 
@@ -123,14 +123,20 @@ class Symptom:
     @property
     def is_null_or_empty(self) -> bool:
         if self.field:
-            return bool(self.cause.habit) and not (self.field.expected or self.field.actual)
+            return not (self.field.expected or self.field.actual)
         return self.difference.mismatches == (NULL_OR_EMPTY,)
 
     @property
     def message(self) -> str:
-        """Return Kafka's explanation of the error that was expected."""
+        """Return Kafka's explanation of the error that was expected, to show it."""
         texts = (v for name, v in leaves(self.difference.expected) if name.endswith("_message"))
         return str(next(filter(None, texts), "")) if self.codes else ""
+
+    @property
+    def rule(self) -> str:
+        """Return the rule behind a vague error code that the step expects, if it has that mark."""
+        marks = self.difference.marks if set(self.codes[:1]) & set(VAGUE) else ()
+        return next((one.value for one in Rule if one in marks), "")
 
 
 def grouped(every: Sequence[Symptom]) -> list[list[Symptom]]:
@@ -171,11 +177,10 @@ def _first_key(one: Symptom) -> str:
         return feature
     if one.codes and api:
         expected, actual = (ALIKE.get(code, code) for code in one.codes)
-        if expected in VAGUE and actual == "NONE":  # Kafka's message tells the rules apart
-            words = re.findall(r"\b[A-Za-z]+\b", one.message)[:3]
-            if expected == "INVALID_REQUEST" and not words:
-                return f"{api} {one.codes}"
-            return f"{one.codes} {one.odd or words or (api, one.scenario)}"
+        if expected in VAGUE and actual == "NONE":
+            # Without a mark, a broker is taken to validate all of an API's requests in one place.
+            place = api if expected == "INVALID_REQUEST" else one.odd or (api, one.scenario)
+            return f"{one.codes} {one.rule or place}"
         is_shared = expected in SHARED_RULES or {"NONE", *VAGUE}.isdisjoint(one.codes)
         return f"{'' if is_shared else api} {expected, actual}"
     return cause.term or _key_of_failure(one)
@@ -287,8 +292,7 @@ def _fails_on_kafka(one: Symptom) -> bool:
 
 
 def _is_of_entries(one: Symptom) -> bool:
-    values = (one.field.expected, one.field.actual) if one.field else ()
-    return any(value == ABSENT or isinstance(value, list) for value in values)
+    return one.field is not None and not one.codes and is_of_entries(one.field)
 
 
 def _join_early_refusals(steps: Sequence[Symptom]) -> None:

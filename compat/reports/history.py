@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from .circumstances import error_codes, leaves, structs
+from .circumstances import NO_ID, error_codes, leaves, structs
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
 READS = re.compile(r"Fetch|List|Metadata|OffsetF|Find|ApiVersions|Read|Sasl|note|.*Describe")
 # The fields that name a topic, group or transactional id.
 NAMING = re.compile(r"(resource_)?name|topic|.*topic_(id|names?)|group(s|s_names|_ids?)|.*al_ids?")
-NO_ID = bytes(16).hex()
 FIRST_SHOWN, LAST_SHOWN = 3, 9
 
 

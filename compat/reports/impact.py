@@ -31,9 +31,11 @@ from .circumstances import (
     DENIALS,
     REPEATS,
     REVOKES,
+    codes_of_an_entry,
     error_codes,
     has_failed_as_a_whole,
     is_unread_timestamp,
+    leaves,
     unasked_assignment,
 )
 from .results import BROKER_FAILS, NULL_OR_EMPTY, ORDER, OTHER_VALUES, WHOLE_RUN
@@ -60,6 +62,7 @@ BATCH_FIELDS = """size_bytes base_offset leader_epoch magic crc attributes last_
 CONFIG_NAME = re.compile(r"configs\.[a-z.]+\.name$")
 FOLLOWS = "It may only follow from the difference in {}."
 NULL_AND_EMPTY = "Only code that tells null from empty is affected."
+NEVER_NULL = "Kafka never sends null here, so a client may fail to decode it or to use it."
 INSTEAD = {CLOSED: "a closed connection", SILENT: "silence", GARBLED: "an unreadable response"}
 
 
@@ -171,7 +174,9 @@ def _causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | 
 def _of_step(check_id: str, difference: Difference, field: Field) -> Cause:
     api, scenario = difference.api, check_id.partition("/")[0]
     if is_error(api, field):
-        return _of_error(api, str(field.expected), str(field.actual))
+        return _of_error(difference, str(field.expected), str(field.actual))
+    if is_of_entries(field) and (codes := codes_of_an_entry(difference)):
+        return _of_error(difference, *codes)
     if api == NOTE:
         source = difference.before[-1].api if difference.before else "responses"
         title = f"{scenario}: a value derived from {source} differs"
@@ -208,6 +213,11 @@ def is_error(api: str, field: Field) -> bool:
     """Return whether a field is an error code. Normalisation groups Metadata's topics by theirs."""
     is_group = api == "Metadata" and re.fullmatch(r"topics\[\d+\]\[0\]", field.path)
     return bool(is_group) or leaf(api, field.path).endswith("error_code")
+
+
+def is_of_entries(field: Field) -> bool:
+    """Return whether a field is a whole list, or an entry that only one side has."""
+    return any(one == ABSENT or isinstance(one, list) for one in (field.expected, field.actual))
 
 
 def leaf(api: str, path: str) -> str:
@@ -248,7 +258,7 @@ def _of_test(check_id: str, difference: Difference) -> Cause:
     claim = name.partition("[")[0].removeprefix("test_").replace("_", " ")
     ranked = [_of_values(module, difference)]
     if difference.codes:
-        error = _of_error(difference.api, *difference.codes)
+        error = _of_error(difference, *difference.codes)
         ranked = [(error.severity, error.why), *ranked * (OTHER_VALUES in difference.mismatches)]
     severity, why = min(ranked)
     if module.startswith("clients."):
@@ -262,6 +272,10 @@ def _of_values(module: str, difference: Difference) -> tuple[Severity, str]:
     if harmless := _has_trailing_bytes(difference):
         return Severity.DETAIL, harmless
     if difference.mismatches == (NULL_OR_EMPTY,):
+        nulls = {name for name, value in leaves(difference.actual) if value is None}
+        terms = [f"{difference.api}.{name}" for name in difference.sources if name in nulls]
+        if len(difference.sources) == 1 and terms and not lookup("nullable", terms[0]):
+            return Severity.CLIENTS, NEVER_NULL
         return Severity.DETAIL, NULL_AND_EMPTY
     rank, danger = lookup("tests", module) or ("clients", "Clients can misbehave.")
     worst = f"At worst: {danger[0].lower()}{danger[1:]}"
@@ -318,7 +332,8 @@ def _of_outcome(check_id: str, api: str, field: Field) -> Cause:
     return Cause(severity, f"{subject}: {how}", why, term)
 
 
-def _of_error(api: str, expected: str, actual: str) -> Cause:
+def _of_error(difference: Difference, expected: str, actual: str) -> Cause:
+    api = difference.api
     is_success = actual in ("NONE", "DUPLICATE_SEQUENCE_NUMBER")  # a producer takes both as one
     if expected == "UNKNOWN_SERVER_ERROR":
         severity = Severity.DETAIL
@@ -328,6 +343,8 @@ def _of_error(api: str, expected: str, actual: str) -> Cause:
         why = f"A request that Kafka accepts is refused. {_reaction(actual)} {_purpose(api)}"
     elif is_success and WRITES.search(api) and (guard := lookup("guards", expected)):
         severity, why = Severity.DATA, f"A write that Kafka refuses succeeds. {guard}"
+    elif caught := by_request("caught", difference, f" {expected}"):
+        severity, why = Severity.CLIENTS, caught
     elif is_success:
         severity = Severity.CLIENTS if lookup("reactions", expected) else Severity.DETAIL
         why = f"The client is told of a success where Kafka refuses. {_reaction(expected)}"
@@ -382,6 +399,12 @@ def _of_field(api: str, field: Field, *, is_beside_error: bool) -> Cause:
         why = f"People read {name} in logs and tools. Only code that matches the text is affected."
         habit = f"Other text in {text[0]}"
         return Cause(Severity.WORDING, f"{api}: other text in {name}", why, term, habit=habit)
+    rank, why = lookup("fields", term) or ("detail", f"Code that reads {name} gets another value.")
+    severity = Severity[rank.upper()]
+    is_loss = severity is Severity.DATA and field.expected  # that is graver than the null
+    is_nullable = lookup("nullable", f"{term} beside an error" if is_beside_error else term)
+    if field.actual is None and not (is_nullable or is_loss):
+        return Cause(Severity.CLIENTS, f"{api}: {name} is null", NEVER_NULL, term)
     if field.expected in (None, [], "") and field.actual in (None, [], ""):
         title = f"{api}: {name} is {'null' if field.actual is None else 'empty'}"
         habit = f"{api}: fields are {NULL_OR_EMPTY}"
@@ -402,9 +425,7 @@ def _of_field(api: str, field: Field, *, is_beside_error: bool) -> Cause:
         how, term = ("has another codec", f"{api}.codec") if is_codec else ("has other flags", term)
     else:
         how = "differs"
-    known = lookup("fields", f"{api}.{name}")
-    severity, why = known or ("detail", f"Code that reads {name} gets another value.")
-    return Cause(Severity[severity.upper()], f"{api}: {name} {how}", f"{why} {_purpose(api)}", term)
+    return Cause(severity, f"{api}: {name} {how}", f"{why} {_purpose(api)}", term)
 
 
 def _failed_parts(response: Tree, path: str) -> Iterator[str]:

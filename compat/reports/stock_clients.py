@@ -38,10 +38,10 @@ def oddity(check_id: str, difference: Difference) -> str:
     return Unsent.TWICE.value if names_an_entry_twice(difference.request) else ""
 
 
-def by_request(table_name: str, difference: Difference) -> str:
-    """Return the first entry of a table for a value in the request, or ""."""
+def by_request(table_name: str, difference: Difference, suffix: str = "") -> str:
+    """Return the first entry of a table for a value in the request and `suffix`, or ""."""
     for name, value in leaves(difference.request):
-        key = f"{difference.api} v{difference.version} {name}={json.dumps(value)[:40]}"
+        key = f"{difference.api} v{difference.version} {name}={json.dumps(value)[:40]}{suffix}"
         if found := lookup(table_name, key):
             return str(found).format(name)
     return ""

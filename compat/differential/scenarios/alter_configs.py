@@ -17,6 +17,7 @@ from kbroker.compat.differential.config_requests import (
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.topics import CONFIGS
 from kbroker.compat.differential.topic_requests import make_topic
+from kbroker.compat.marks import Rule
 from kbroker.wire.messages.alter_configs import (
     AlterableConfig,
     AlterConfigsRequest,
@@ -83,6 +84,8 @@ def resources(peer: Peer) -> None:
         ):
             dry = alter(kind, name, (key, value), dry=True)
             peer.probe(f"v{version} {kind} {name!r} {key}={value}", dry, version)
+            if kind == BROKER:
+                peer.mark(Rule.BROKER_CONFIG)
         two = alter(TOPIC, topic, ("retention.ms", "5"), dry=True)
         two.resources += alter(TOPIC, peer.name("missing"), ("retention.ms", "5")).resources
         peer.probe(f"v{version} one right, one missing", two, version)

@@ -23,6 +23,7 @@ from kbroker.compat.differential.config_requests import (
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.topics import CONFIGS
 from kbroker.compat.differential.topic_requests import make_topic
+from kbroker.compat.marks import Rule
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -250,6 +251,8 @@ def resources(peer: Peer) -> None:
         ):
             asked = alter(kind, name, (key, SET, value), dry=True)
             peer.probe(f"v{version} {kind} {name!r} {key}={value}", asked, version)
+            if kind == BROKER:
+                peer.mark(Rule.BROKER_CONFIG)
         one = alter(TOPIC, topic, ("retention.ms", SET, "5"), dry=True)
         one.resources.append(one.resources[0])
         peer.probe(f"v{version} resource twice", one, version)

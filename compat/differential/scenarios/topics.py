@@ -8,6 +8,7 @@ from kbroker.compat.differential.config_requests import node_id
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, await_end, make_topic, usable
 from kbroker.compat.kit import request_for
+from kbroker.compat.marks import Rule
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
     CreatePartitionsRequest,
@@ -138,7 +139,7 @@ def collisions(peer: Peer) -> None:
     peer.probe("collides in one request", both, version)
 
 
-@scenario(CreateTopicsRequest)
+@scenario(CreateTopicsRequest, marks=[Rule.ASSIGNMENT])
 def assignments(peer: Peer) -> None:
     node = node_id(peer)
     name = peer.name("assigned")

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from kbroker.compat.differential.peer import Entry
-from kbroker.compat.marks import Harmless, Unsent
+from kbroker.compat.marks import Harmless, Rule, Unsent
 from kbroker.compat.reports.document import document_of
 from kbroker.compat.reports.page import as_html
 from kbroker.compat.reports.results import BROKER_FAILS, Exchange
@@ -23,15 +23,20 @@ def on(topic, entry):
     return replace(entry, request={"name": topic})
 
 
-def test_the_rules_behind_one_vague_error_code_are_separate_causes():
-    def accepted(step, message):
-        refusal = {"error_code": "INVALID_RECORD", "error_message": message}
-        return differing(refusal, {"error_code": "NONE", "error_message": None}, step=step)
+def test_marks_tell_the_rules_behind_a_vague_error_code_apart_and_messages_do_not():
+    def accepted(step, api, marks):
+        refusal = {"error_code": "INVALID_REQUEST", "error_message": step}
+        success = {"error_code": "NONE", "error_message": None}
+        return differing(refusal, success, api=api, step=step, marks=marks)
 
-    found = findings(*map(accepted, "abc", ["No key in 1", "No key in 2", "Too large"]))
+    found = findings(
+        *(accepted(step, "AlterConfigs", set()) for step in "abc"),
+        accepted("d", "AlterConfigs", {Rule.BROKER_CONFIG}),
+        accepted("e", "IncrementalAlterConfigs", {Rule.BROKER_CONFIG}),
+    )
     assert [(one["count"], one["title"].partition("(")[2]) for one in found] == [
-        (2, "No key in 1)"),
-        (1, "Too large)"),
+        (3, "a.b)"),
+        (2, "a broker's configs)"),
     ]
 
 

@@ -4,9 +4,14 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.common.releases.release import DEFAULT
+from kbroker.compat.command.fairness import differing_fields
+from kbroker.compat.differential.recording import read, recorded
 from kbroker.compat.marks import Access, Harmless, Unsent
+from kbroker.compat.reports.circumstances import error_codes, leaves
 from kbroker.compat.reports.impact import causes
-from kbroker.compat.reports.results import OTHER_VALUES, Difference, Field
+from kbroker.compat.reports.results import NULL_OR_EMPTY, OTHER_VALUES, Difference, Field
+from kbroker.compat.reports.tables import lookup
 
 from .runs import differing
 
@@ -253,3 +258,73 @@ def test_an_error_message_breaks_clients_only_beside_a_success(code, text, label
 def test_dropping_old_versions_breaks_the_clients_that_know_no_newer_one(oldest, label):
     both = ({"api_keys": [{"api_key": 1, "min_version": one}]} for one in (4, oldest))
     assert ranks("ApiVersions", *both) == [label]
+
+
+@pytest.mark.parametrize(
+    ("api", "name", "value", "code", "label"),
+    [
+        ("JoinGroup", "protocol_name", "range", "NONE", CLIENTS),
+        ("JoinGroup", "protocol_name", "", "UNKNOWN_MEMBER_ID", DETAIL),
+        ("DescribeTopicPartitions", "last_known_elr", [], "NONE", CLIENTS),
+        ("OffsetFetch", "metadata", "", "UNSTABLE_OFFSET_COMMIT", CLIENTS),
+        ("Fetch", "records", [], "NONE", CLIENTS),
+        ("Fetch", "records", [{"offset": 0}], "NONE", DATA),
+        ("Fetch", "aborted_transactions", [], "NONE", DETAIL),
+        ("ConsumerGroupDescribe", "rack_id", "a", "NONE", DETAIL),
+        ("DescribeAcls", "error_message", "", "NONE", WORDING),
+    ],
+)
+def test_a_null_breaks_clients_only_where_kafka_never_sends_one(api, name, value, code, label):
+    assert ranks(api, *({"error_code": code, name: one} for one in (value, None))) == [label]
+
+
+@pytest.mark.parametrize(("value", "label"), [(None, CLIENTS), ("", DETAIL)])
+def test_a_test_that_gets_a_null_is_ranked_like_a_step(value, label):
+    got = {"api": "OffsetFetch", "actual": {"metadata": value}, "sources": ("metadata",)}
+    assert rank(failure="no", mismatches=(NULL_OR_EMPTY,), **got) == label
+
+
+@pytest.mark.slow
+def test_every_null_in_a_recorded_success_is_known_as_one_that_kafka_sends():
+    nulls = {
+        f"{entry.api}.{name}"
+        for scenario in read(recorded(DEFAULT)).scenarios.values()
+        for entry in scenario.transcript
+        if entry.api != "note" and error_codes(entry.answer) == {"NONE"}
+        for name, value in leaves(entry.answer)
+        if value is None
+    }
+    assert len(nulls) > 30
+    assert [term for term in nulls if not lookup("nullable", term)] == []
+
+
+@pytest.mark.parametrize(("committed", "label"), [(True, CLIENTS), (False, DETAIL)])
+def test_another_error_than_invalid_txn_state_breaks_clients_only_in_a_commit(committed, label):
+    codes = "INVALID_TXN_STATE", "UNKNOWN_SERVER_ERROR"
+    assert of_codes("EndTxn", *codes, request={"committed": committed}) == label
+
+
+def titles(api, expected, actual):
+    actual, fields = differing_fields(expected, actual)
+    difference = Difference(step="a", api=api, expected=expected, actual=actual, fields=fields)
+    return {cause.title for cause, _ in causes("a.b/A/v1", difference)}
+
+
+def test_an_entry_with_another_error_is_not_said_to_be_missing():
+    def deleted(*codes):
+        return {"responses": {f"a {code}": {"name": "a", "error_code": code} for code in codes}}
+
+    refused = deleted("UNKNOWN_TOPIC_OR_PARTITION")
+    assert titles("DeleteTopics", refused, deleted("NONE")) == {
+        "DeleteTopics: NONE instead of UNKNOWN_TOPIC_OR_PARTITION"
+    }
+    assert titles("DeleteTopics", deleted("NONE"), deleted()) == {
+        "DeleteTopics: responses lacks entries"
+    }
+
+
+def test_unknown_topics_before_the_known_ones_are_another_order_and_no_other_error():
+    codes = {"a": "NONE", "b": "UNKNOWN_TOPIC_OR_PARTITION"}
+    parts = [[code, {name: {"name": name, "error_code": code}}] for name, code in codes.items()]
+    found = titles("Metadata", {"topics": parts}, {"topics": parts[::-1]})
+    assert found == {"Metadata: topics in another order"}
