@@ -2,6 +2,7 @@
 
 import re
 import shlex
+import shutil
 from functools import partial
 from urllib.request import urlopen
 
@@ -64,6 +65,22 @@ def test_tests_find_their_topic_at_the_fixed_port_and_no_rebalance_delay(run, na
     assert "b'tea'\n" in output
     assert re.search(r"(?m)^orders +3 ", output)
     assert re.search(r"(?m)^group\.initial\.rebalance\.delay\.ms +0 ", output)
+
+
+@pytest.mark.skipif(not shutil.which("make"), reason="needs make")
+def test_a_makefile_calls_kafkas_scripts(tmp_path):
+    (tmp_path / "Makefile").write_text(
+        "SERVER = --bootstrap-server $(KAFKA_BOOTSTRAP_SERVERS) --topic orders\n"
+        "test:\n"
+        "\tkafka-topics.sh $(SERVER) --create --partitions 3\n"
+        "\techo tea | kafka-console-producer $(SERVER)\n"
+        "\tkafka-console-consumer.sh $(SERVER) --from-beginning --max-messages 1\n"
+    )
+    (script,) = re.findall(r"`(kbroker scripts .*?)`", pages()["docs/switching.md"])
+
+    done = shell(f"{script}\nkbroker run -- make -s", tmp_path)
+
+    assert done.stdout.endswith("Created topic orders.\ntea\n"), done
 
 
 def test_the_cluster_has_the_given_ids_and_ports(run, ports):

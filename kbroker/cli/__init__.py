@@ -16,6 +16,7 @@ from kbroker.cli.shared.options.arguments import Parser, suggestion
 from kbroker.cli.shared.options.kafka_options import as_positionals
 from kbroker.cli.shared.streams.standard_streams import OutputError, take_over
 from kbroker.common.inputs import UserError
+from kbroker.system.python import exit_without_prompt, prefer_users_path
 from kbroker.system.tuning import import_without_collection, skip_collection_at_exit
 
 if TYPE_CHECKING:
@@ -46,6 +47,7 @@ COMMANDS = {
     "log-dirs": "show the log directories and move replicas between them",
     "cluster": "start a cluster; show its brokers, quorum, features and APIs; elect leaders",
     "compat": "test how any broker differs from Apache Kafka",
+    "scripts": "write kafka-topics.sh and Kafka's other client scripts into a directory",
     "dump": "show the contents of segment files, indexes, snapshots and checkpoints",
 }
 
@@ -71,6 +73,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     take_over()
     if argv is None:  # the process is this command
         skip_collection_at_exit()
+        prefer_users_path()
     words = list(sys.argv[1:] if argv is None else argv)
     status = _status(words)
     try:
@@ -80,8 +83,6 @@ def main(argv: Sequence[str] | None = None) -> int:
     except KeyboardInterrupt:
         status = INTERRUPTED_STATUS
     if argv is None and sys.flags.inspect and not sys.flags.interactive:
-        from kbroker.system.python import exit_without_prompt
-
         exit_without_prompt(status)
     return status
 

@@ -14,5 +14,9 @@ TEMPORARY_VARIABLE: Final = "KBROKER_INTERNAL_TEMPORARY"  # has a temporary clus
 DETACHED_VARIABLE: Final = "KBROKER_INTERNAL_DETACHED"  # has the directory of its log
 
 
+def module_command(name: str, *words: str) -> list[str]:
+    return [sys.executable, *((MODULE_OPTION,) if IS_ARCHIVE else ("-P", "-m")), name, *words]
+
+
 def kbroker_command(*words: str) -> list[str]:
     return [sys.executable, *(() if IS_ARCHIVE else ("-P", "-m", "kbroker")), *words]

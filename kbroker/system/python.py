@@ -28,6 +28,22 @@ def template_environment() -> dict[str, str]:
     return {JIT_VARIABLE: "1", **quiet} if IS_JIT_TESTED else quiet
 
 
+def prefer_users_path() -> None:
+    """Move the environment that uvx has made for kbroker from the start of the PATH to its end.
+
+    Otherwise the user's commands would get its `python`. They can still call `kbroker`.
+    """
+    first, *others = os.get_exec_path()
+    if "UV" not in os.environ or not others or first != os.path.dirname(sys.executable):
+        return
+    # uvx uses an environment in uv's cache, or that of `uv tool install`. `uv run --with` uses the
+    # cache too, but for the user's commands, and so it activates the environment.
+    marks = ("../../CACHEDIR.TAG", "uv-receipt.toml")
+    is_of_uv = any(os.path.exists(os.path.join(sys.prefix, each)) for each in marks)
+    if is_of_uv and os.environ.get("VIRTUAL_ENV") != sys.prefix:
+        os.environ["PATH"] = os.pathsep.join([*others, first])
+
+
 def exit_without_prompt(status: int) -> None:
     """Exit as usual despite PYTHONINSPECT, which turns SystemExit into a traceback and a prompt.
 

@@ -25,7 +25,8 @@ def main() -> int:
         from kbroker.testing.template import main as run_template
 
         run_template()
-    if sys.argv[1:2] == [MODULE_OPTION] and "".join(sys.argv[2:3]).startswith("kbroker.compat."):
+    runnable = ("kbroker.compat.", "kbroker.container.scripts")
+    if sys.argv[1:2] == [MODULE_OPTION] and "".join(sys.argv[2:3]).startswith(runnable):
         import runpy
 
         del sys.argv[:2]

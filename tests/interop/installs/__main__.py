@@ -149,6 +149,16 @@ class Install:
             raise SystemExit(f"The example did not find its bug: {said}")
         self.run("python", "-c", "import kafka", status=1)  # the environment is unchanged
 
+    def check_users_python(self, uv: Path, wheel: Path) -> None:
+        """Exit unless a command gets this environment under uvx, and uv's own under `uv run`."""
+        python = ("python", "-c", "import sys; print(sys.prefix)")
+        command = ("-q", "--python", self.python, "--with", wheel, "kbroker", "run", "--", *python)
+        active = str(self._folder)
+        under_uvx = self.run(uv, "tool", "run", "--from", wheel, *command, VIRTUAL_ENV=active)
+        under_run = self.run(uv, "run", "--no-project", *command, VIRTUAL_ENV=active)
+        if under_uvx != f"{self._folder}\n" or under_run == under_uvx:
+            raise SystemExit(f"uvx ran the Python in {under_uvx!r}, and uv run in {under_run!r}.")
+
     def pytest(self, *words: str, system: str | None = None) -> None:
         """Run tests, optionally on a system that tests/sim/systems simulates."""
         systems = str(self._project / "tests" / "sim" / "systems")
@@ -231,6 +241,7 @@ def main(work: Path, *, is_only_wheel: bool) -> None:
         return
     uv = newest.cached("uv", (), "uv") / "bin" / "uv"
     newest.check_example(uv)
+    newest.check_users_python(uv, wheel)
     newest.add_test_libraries(wheel)
     newest.check_suite(work / "stranger")
     newest.pytest("user_tests.py", *EVERY_COMMAND)

@@ -71,6 +71,12 @@ def test_the_archives_commands_write_and_read_with_every_codec(user, options):
     assert "gzip\nsnappy\nlz4\nzstd\n" in done.stdout
 
 
+def test_the_archive_writes_kafkas_scripts(user):
+    script = "kbroker scripts bin && kafka-topics.sh --bootstrap-server $KAFKA_BOOTSTRAP_SERVERS "
+    done = user.run("kbroker", "run", "--topic", "orders", "--", "sh", "-c", f"{script} --list")
+    assert done.stdout.endswith("\norders\n")
+
+
 def test_the_archives_compat_command_finds_no_difference_in_its_broker(user):
     checks = ("--check=fetch.waiting", "--check=behaviour.headers")
     done = user.run("kbroker", "run", "--", "kbroker", "compat", *checks)

@@ -1,149 +1,41 @@
-"""`packaging/build` arranges what its tools write. The tools are imitated; full tests run them."""
+"""What `packaging/build` prints, and what its steps for the libraries write."""
 
 import hashlib
+import re
 import runpy
 import sys
-import zipfile
-from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
 
 from kbroker import __version__
 from tests.interop.libraries.stranger import ROOT
+from tests.interop.libraries.toolchains import attempt, run
 
-JAR = f"kbroker-linux-x86_64-{__version__}.jar"
-
-
-@pytest.fixture
-def script():
-    """Provide the script's variables."""
-    return runpy.run_path(str(ROOT / "packaging/build"))["main"].__globals__
-
-
-def imitate(*command):
-    """Write the files that a tool would."""
-    match [Path(command[0]).name, *map(str, command[1:])]:
-        case [_, tool, folder, "--pack"] if tool == str(ROOT / "packaging/archive/build"):
-            Path(folder, "kbroker").mkdir(exist_ok=True)
-        case ["mvn", "-B", "-q", "-f", source, "package", "-Dmaven.test.skip=true"]:
-            Path(source, "target").mkdir()
-            for ending in ("", "-sources"):
-                Path(source, f"target/kbroker-test-{__version__}{ending}.jar").write_text(ending)
-        case [_, tool, work] if tool.endswith("platform-jar") and Path(work, "kbroker").is_dir():
-            with zipfile.ZipFile(Path(work, JAR), "w") as jar:
-                jar.writestr("META-INF/maven/io.kbroker/kbroker-linux-x86_64/pom.xml", "its own")
-        case ["node", tool, work] if Path(tool).is_file() and Path(work, "kbroker").is_dir():
-            Path(work, "kbroker.tgz").write_text("package")
-        case [_, tool, output, *options] if tool == str(ROOT / "packaging/go_module.py"):
-            Path(output, "options").write_text(" ".join(options))
-        case [_, "-m", "venv", work]:
-            Path(work, "bin").mkdir()
-        case ["pip", *_, "install", "build"]:
-            Path(command[0]).with_name("pyproject-build").touch()
-        case ["pyproject-build", "--outdir", output, source] if Path(command[0]).exists():
-            Path(output, "kbroker.whl").write_text(source)
-        case ["pip", *_, wheel] if wheel.endswith(".whl[all]"):
-            Path(command[0]).with_name("kbroker").touch()
-        case [_, tool, program] if tool.endswith("smoke_test.py") and Path(program).exists():
-            Path(program).write_text("tried")
-        case ["pip", *_, "uninstall", "--yes", "kbroker"]:
-            assert Path(command[0]).with_name("kbroker").read_text() == "tried"
-        case ["build", "--engine", "podman", tag] if tag == f"kbroker:{__version__}":
-            pass
-        case ["podman", "save", "--output", path, _]:
-            Path(path).touch()
-        case ["gzip", path]:
-            Path(path).rename(f"{path}.gz")
-        case _:
-            pytest.fail(f"unexpected command: {command}")
+BUILD = (sys.executable, ROOT / "packaging/build")
+# An interpreter whose PyInstaller warns, writes an empty folder, and exits with $STATUS.
+PYTHON = """#!/bin/sh
+case $2 in
+venv) mkdir -p "$3/bin" && cp "$0" "$3/bin" ;;
+PyInstaller) echo WARNING: hidden import >&2; mkdir -p dist/kbroker/_internal; exit $STATUS ;;
+esac
+"""
 
 
-@pytest.fixture
-def build(script, tmp_path, monkeypatch):
-    """Provide a function that builds on a machine without Docker, and returns the folder."""
-    script["run"] = lambda *command, **_: imitate(*command)
-    monkeypatch.setattr("shutil.which", lambda name: name != "docker")
+@pytest.mark.parametrize("status", ["0", "3"])
+def test_steps_are_named_and_pyinstallers_output_is_shown_only_if_it_fails(tmp_path, status):
+    (python := tmp_path / "python").write_text(PYTHON)
+    python.chmod(0o755)
 
-    def build(*words):
-        monkeypatch.setattr(sys, "argv", ["build", str(tmp_path / "new/dist"), *words])
-        script["main"]()
-        return tmp_path / "new/dist"
+    done = attempt(tmp_path, *BUILD, "dist", "program", PYTHON=python, STATUS=status)
 
-    return build
+    assert re.match(r"Installing .*\nCompiling .*\nBundling ", done.stdout)
+    assert ("WARNING: hidden import" in done.stdout) == (status == "3")
+    assert ("Testing the program" in done.stdout) == (status == "0")
 
 
-def names(folder):
-    return {each.name for each in folder.iterdir()}
-
-
-@pytest.mark.parametrize(
-    ("parts", "folders"),
-    [
-        ("", "kbroker maven npm go python"),
-        ("java", "kbroker maven"),
-        ("node", "kbroker npm"),
-        ("go", "kbroker go"),
-        ("python image", "python image"),
-        ("program", "kbroker"),
-    ],
-)
-def test_each_part_has_its_folder_and_a_library_brings_the_program(build, capsys, parts, folders):
-    dist = build(*parts.split())
-
-    assert names(dist) - {".built"} == set(folders.split())
-    printed = {Path(line).name for line in capsys.readouterr().out.splitlines()}
-    assert printed == set(folders.split()) - {"kbroker"}
-    assert names(build(*parts.split())) - {".built"} == set(folders.split())
-
-
-def test_each_artifact_has_its_checksums(build):
-    build()
-    dist = build("image")
-    maven = [*dist.glob("maven/**/*.jar"), *dist.glob("maven/**/*.pom")]
-    others = [dist / "npm/kbroker.tgz", dist / "python/kbroker.whl", *dist.glob("image/*.tar.gz")]
-
-    assert (len(maven), len(others)) == (6, 3)
-    assert (dist / "python/kbroker.whl").read_text() == str(ROOT)
-    for algorithm, paths in (("sha1", maven), ("sha256", maven + others)):
-        for path in paths:
-            digest = hashlib.new(algorithm, path.read_bytes()).hexdigest()
-            assert Path(f"{path}.{algorithm}").read_text() == f"{digest}  {path.name}\n"
-
-
-def test_the_maven_repository_has_each_pom_and_chooses_the_platform_jar(build):
-    group = build("java") / "maven/io/kbroker"
-
-    def pom(artifact):
-        return (group / artifact / __version__ / f"{artifact}-{__version__}.pom").read_text()
-
-    assert pom("kbroker-test") == (ROOT / "packaging/java/pom.xml").read_text()
-    assert pom("kbroker-linux-x86_64") == "its own"
-    assert (group / "kbroker-linux-x86_64" / __version__ / JAR).exists()
-    profiles = ElementTree.fromstring(pom("kbroker-program")).findall(".//{*}profile")
-    tags = ("name", "arch", "artifactId", "version")
-    assert [[each.findtext(f".//{{*}}{tag}") for tag in tags] for each in profiles] == [
-        ["linux", "amd64", "kbroker-linux-x86_64", __version__],
-        ["linux", "aarch64", "kbroker-linux-aarch64", __version__],
-        ["mac os x", "x86_64", "kbroker-macos-x86_64", __version__],
-        ["mac os x", "aarch64", "kbroker-macos-aarch64", __version__],
-        [None, "amd64", "kbroker-windows-x86_64", __version__],
-    ]
-    assert profiles[-1].findtext(".//{*}family") == "windows"  # whose os.name has its release
-
-
-def test_the_go_module_gets_a_path_only_if_one_is_given(build):
-    assert (build("go") / "go/options").read_text() == ""
-    assert (build("--go-module", "a.test/k", "go") / "go/options").read_text() == "--path=a.test/k"
-
-
-def test_a_folder_that_cannot_be_created_is_reported(build, tmp_path):
-    (tmp_path / "new").touch()
-    with pytest.raises(SystemExit, match=r"packaging/build: .*Not a directory"):
-        build("go")
-
-
-def test_a_step_gets_the_interpreter_and_a_quiet_one_shows_output_only_if_it_fails(script, capfd):
+def test_a_step_gets_the_interpreter_and_a_quiet_one_shows_output_only_if_it_fails(capfd):
+    script = runpy.run_path(str(ROOT / "packaging/build"))["main"].__globals__
     script["PYTHON"] = "chosen"
     talk = "echo $PYTHON; echo error >&2"
 
@@ -153,3 +45,53 @@ def test_a_step_gets_the_interpreter_and_a_quiet_one_shows_output_only_if_it_fai
     with pytest.raises(SystemExit, match=r"^chosen\nerror\npackaging/build: failed with 4: sh -c"):
         script["run"]("sh", "-c", f"{talk}; exit 4", is_quiet=True)
     assert capfd.readouterr() == ("", "")
+
+
+def test_a_folder_that_cannot_be_created_is_reported(tmp_path):
+    (tmp_path / "file").touch()
+    done = attempt(tmp_path, *BUILD, "file/dist", "go")
+    assert re.fullmatch(r"packaging/build: .*Not a directory.*\n", done.stdout)
+
+
+@pytest.fixture(scope="module")
+def output(clone):
+    """Build the three libraries into the clone's dist/, and provide the build's output."""
+    return run(clone, "packaging/build", "dist", "java", "node", "go", PYTHON=sys.executable)
+
+
+@pytest.mark.full
+def test_the_lines_at_the_end_install_each_library(clone, output, tmp_path):
+    lines = re.findall(r"(?m)^(?:cp|npm|go|export) .*", output)
+    (tmp_path / ".m2").mkdir()
+    project = ["go mod init example.com/shop", "echo {} > package.json"]
+    uses = ["go list -m kbroker.test/kbroker", "command -v kbroker", "npm ls kbroker"]
+
+    said = run(tmp_path, "bash", "-ec", "\n".join([*project, *lines, *uses]), HOME=tmp_path)
+
+    assert f"=> {clone}/dist/go\n{clone}/dist/kbroker/kbroker\n" in said
+    assert (tmp_path / ".m2/repository/io/kbroker/kbroker-test" / __version__).is_dir()
+    dependencies = re.search(r"<dependency>.*</dependency>", output, re.S)[0]
+    assert dependencies in (ROOT / "docs/java.md").read_text()
+
+
+@pytest.mark.full
+@pytest.mark.usefixtures("output")
+def test_the_maven_repository_has_checksums_and_chooses_the_platform_jar(clone):
+    group = clone / "dist/maven/io/kbroker"
+    files = [*group.rglob("*.jar"), *group.rglob("*.pom")]
+    assert len(files) == 6
+    for path in files:
+        digest = hashlib.sha1(path.read_bytes()).hexdigest()
+        assert path.with_name(f"{path.name}.sha1").read_text() == f"{digest}  {path.name}\n"
+
+    (pom,) = group.glob(f"kbroker-program/{__version__}/*.pom")
+    profiles = ElementTree.parse(pom).findall(".//{*}profile")
+    tags = ("name", "arch", "artifactId", "version")
+    assert [[each.findtext(f".//{{*}}{tag}") for tag in tags] for each in profiles] == [
+        ["linux", "amd64", "kbroker-linux-x86_64", __version__],
+        ["linux", "aarch64", "kbroker-linux-aarch64", __version__],
+        ["mac os x", "x86_64", "kbroker-macos-x86_64", __version__],
+        ["mac os x", "aarch64", "kbroker-macos-aarch64", __version__],
+        [None, "amd64", "kbroker-windows-x86_64", __version__],
+    ]
+    assert profiles[-1].findtext(".//{*}family") == "windows"  # whose os.name has its release

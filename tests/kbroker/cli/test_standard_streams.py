@@ -101,6 +101,7 @@ WORDS = {
     "wait group": "readers --members 0",
     "wait offset": "orders 2",
     "format": "--data {log_dir}-{n}",
+    "scripts": "{log_dir}-{n}",
     "run": "-- sh {seven}",
     "drill": "--only calm -- true",
 }
