@@ -114,7 +114,8 @@ async def look(cluster: Cluster, seen_at: dict[int, float] | None = None) -> Rep
     `seen_at` keeps between calls when each controller was last seen, by Trio's clock.
     """
     # This comes first, because a broker that reaches the controller has current metadata too.
-    quorum, reassignments, trouble = await _ask_controller(cluster)
+    quorum, reassignments, failure = await _ask_controller(cluster)
+    lacks_quorum = quorum is None and failure is None
     controllers = [] if quorum is None else _controllers(quorum, {} if seen_at is None else seen_at)
     described = await cluster_state.describe_cluster(cluster)
     await cluster.refresh(None)
@@ -122,7 +123,7 @@ async def look(cluster: Cluster, seen_at: dict[int, float] | None = None) -> Rep
     replication = await look_at_replicas(cluster, reassignments)
     unreachable = await unreachable_brokers(cluster)
     brokers = _brokers(cluster, described, leader, unreachable)
-    is_stale = trouble == NO_QUORUM or bool(unreachable)
+    is_stale = lacks_quorum or bool(unreachable)
     shape: Row = {
         "cluster_id": described.cluster_id,
         "stale": is_stale,
@@ -149,9 +150,7 @@ async def look(cluster: Cluster, seen_at: dict[int, float] | None = None) -> Rep
     )
     partitions = replication.sections()
     if is_stale:
-        why = (
-            "there is no quorum" if trouble == NO_QUORUM else "an unreachable broker is not fenced"
-        )
+        why = "there is no quorum" if lacks_quorum else "an unreachable broker is not fenced"
         troubles = f"leaders and ISRs are stale: {why}"
         partitions = [each._replace(title=f"{each.title} (stale)") for each in partitions]
     states = Counter({"serving": 0, "fenced": 0})
@@ -174,7 +173,7 @@ async def look(cluster: Cluster, seen_at: dict[int, float] | None = None) -> Rep
                 [{**row, "state": _broker_state(row)} for row in brokers],
             ),
             Section(
-                f"Controllers: {trouble}"
+                f"Controllers: {failure or NO_QUORUM}"
                 if quorum is None
                 else f"Controllers: node {quorum.leader_id} is active, in epoch "
                 f"{quorum.leader_epoch}",
@@ -195,17 +194,17 @@ async def look(cluster: Cluster, seen_at: dict[int, float] | None = None) -> Rep
 
 async def _ask_controller(
     cluster: Cluster,
-) -> tuple[DescribeQuorumResponsePartitionData | None, list[Reassignment], str]:
-    """Return the quorum, the reassignments, and the reason if they are unavailable."""
+) -> tuple[DescribeQuorumResponsePartitionData | None, list[Reassignment], ClientError | None]:
+    """Return the quorum and the reassignments, if a controller is active, or else any error."""
 
-    async def ask() -> tuple[DescribeQuorumResponsePartitionData, list[Reassignment], str]:
+    async def ask() -> tuple[DescribeQuorumResponsePartitionData, list[Reassignment], None]:
         quorum = await cluster_state.describe_quorum(cluster)
-        return quorum, await cluster_state.list_reassignments(cluster), ""
+        return quorum, await cluster_state.list_reassignments(cluster), None
 
     try:
-        return await ask_controller(cluster, ask) or (None, [], NO_QUORUM)
+        return await ask_controller(cluster, ask) or (None, [], None)
     except ClientError as error:
-        return None, [], str(error)
+        return None, [], error
 
 
 def _broker_state(row: Row) -> str:

@@ -39,6 +39,8 @@ def test_commands_report_a_lost_quorum_when_two_of_three_nodes_are_killed(capsys
             assert "1 serving, 0 fenced, 2 unreachable" in text
             assert "0 unavailable" not in text
             assert "Partitions (stale)" in text
+            assert "are stale: there is no quorum" in text
+            assert "Controllers: none is active" in text
             with trio.fail_after(15), pytest.raises(ClientError, match=r"no quorum.*: 2, 3\.$"):
                 await start_producer(client, Producer(client, TOPIC, random.Random(1)))
             with pytest.raises(ClientError, match=r"no quorum.*Cannot create"):
