@@ -31,9 +31,7 @@ from kbroker.client.record_json.forms import (
     GivenRecord,
     JsonPart,
     given_record,
-    is_exported,
     json_parts,
-    likely_schema_id,
     own_fields,
     parse_record,
     plain_runs,
@@ -60,7 +58,6 @@ STALLED_S = 6.0  # before a missing quorum is suspected
 IDLE_S = 3.0  # before the user is told that records wait for the end of the input
 HELD_NOTICE = "Records with a schema are sent when the input ends. --stream sends them at once."
 ENCODING_FIX = "--encoding cp1252 converts Windows text."
-_ID_NOTE = "schema id"
 ACKS = {"all": ALL_REPLICAS, "-1": ALL_REPLICAS, "1": 1, "0": 0}
 
 _EPILOG = """\
@@ -314,7 +311,7 @@ class _Lines:
         plain = context._replace(
             defaults=self._defaults,
             stores_json=self._encoder.has_no_subjects,
-            keeps_ids=context.keeps_ids or (not context.has_registry and _ID_NOTE in self._notes),
+            keeps_ids=context.keeps_ids or self._encoder.is_own_export,
         )
         for chunk in self._json.read(lines):
             for run in plain_runs(chunk.values, plain, partition_max):
@@ -354,13 +351,8 @@ class _Lines:
         given = parse_record(fields, where, self._context)
         if not self._context.has_registry:
             self._encoder.check_plain(fields, given, where, cluster)
-        is_unchecked = not (self._context.has_registry or self._context.keeps_ids)
-        if is_unchecked and is_exported(fields) and (schema_id := likely_schema_id(given)):
-            self._notes.add(
-                _ID_NOTE,
-                f"{where} keeps the schema id {schema_id}. If the topic has another registry than "
-                "the export, add --registry-url URL. --keep-schema-ids omits this warning.",
-            )
+            if fields.get("keep_schema_ids", self._context.keeps_ids) is not True:
+                self._encoder.check_schema_id(fields, given, where, cluster)
         return given
 
 

@@ -392,14 +392,13 @@ def _entries(
                 f"{where} names a schema, but no line of the seed registers one. Add a line such "
                 f'as {{"subject": "{subject}", "file": "schema.avsc"}}.'
             )
-        is_unchecked = (
-            is_served and not (context.has_registry or context.keeps_ids) and _is_export(fields)
-        )
+        keeps_ids = fields.get("keep_schema_ids", context.keeps_ids) is True
+        is_unchecked = is_served and not (context.has_registry or keeps_ids) and _is_export(fields)
         if is_unchecked and isinstance(entry, GivenRecord) and (found := likely_schema_id(entry)):
-            notes.add(
-                "schema id",
-                f"{where} keeps the schema id {found}, which may get another schema here. To "
-                "have it renumbered, register its schema in the seed.",
+            raise UserError(
+                f"{where} was exported with the schema id {found}, which may get another schema "
+                "here. Register its schema in the seed. To keep the id, "
+                f"{notes.advise(context.topic, 'keep_schema_ids', True)}."
             )
         yield entry
 

@@ -5,8 +5,7 @@ came from, which may mean another schema here. Its schema is found by the hash t
 prints, or else by trying the versions of its topic's subject. The id is kept unless there is
 evidence against it, and the record is refused if the evidence points two ways.
 
-If no schema fits, decoded JSON is refused, and bytes are stored unchanged with a warning. Bytes
-also keep their ids, with a warning, if `produce` is given no registry.
+If no schema fits, decoded JSON is refused, and bytes are stored unchanged with a warning.
 """
 
 from __future__ import annotations
@@ -190,11 +189,14 @@ class Chooser:
             fitting = [each for each in rivals if each.is_exact]
             self._report_misfit(part, own, fitting, kept, is_taken=given is not None)
         else:
+            if kept.is_partial and not is_named:
+                raise self._doubt(part, kept, "has fields which that schema lacks")
+            if part.form.is_bytes and (rival := _rival(kept, rivals)):
+                raise self._doubt(part, kept, f"also fits {rival.schema.name}")
+            if own and not is_own:
+                raise self._doubt(part, kept, f"does not fit subject {own[0].name.subject!r}")
             self._confirmed[kind] += 1
             self._note_partial(part, kept)
-            self._note_rivals(part, kept, rivals)
-            if own and not is_own:
-                self._note_kept(part, kept, f"does not fit subject {own[0].name.subject!r}")
         return None
 
     def _is_not_worth_a_request(self, part: JsonPart) -> bool:
@@ -275,19 +277,12 @@ class Chooser:
                 f"of its fields. {self._add_schema(part)}",
             )
 
-    def _note_rivals(self, part: JsonPart, kept: _Reading, rivals: list[_Reading]) -> None:
-        for each in rivals:
-            is_alike = _is_within(each.value, kept.value) or _is_within(kept.value, each.value)
-            if part.form.is_bytes and not is_alike and each.is_exact == kept.is_exact:
-                self._note_kept(part, kept, f"also fits {each.schema.name}")
-                return
-
-    def _note_kept(self, part: JsonPart, kept: _Reading, doubt: str) -> None:
-        self._notes.add(
-            (part.subjects, part.schema),
-            f"{part.where}: the {part.name} keeps its schema id {part.schema.id}"
-            f"{self._described(kept.schema)}, but {doubt}. If the ids here are not those of the "
-            "export, export it with kbroker consume --decode --json.",
+    def _doubt(self, part: JsonPart, kept: _Reading, reason: str) -> InvalidArgument:
+        return self._refusal(
+            part,
+            f"It fits that id here{self._described(kept.schema)}, but {reason}. Export it with "
+            "kbroker consume --decode --json. If the ids here are those of the export, "
+            f"{self._keep_ids(part)}.",
         )
 
     def _own_schemas(self, part: JsonPart) -> list[_Schema]:
@@ -345,6 +340,15 @@ def _best(schemas: Iterable[_Schema], part: JsonPart, payload: bytes | None) -> 
     """Return the exact readings of a part, or all readings if none is exact."""
     readings = [found for each in schemas if (found := _read(each, part, payload))]
     return [each for each in readings if each.is_exact] or readings
+
+
+def _rival(kept: _Reading, others: list[_Reading]) -> _Reading | None:
+    """Return a reading that fits as well as `kept`, but means something else."""
+    for each in others:
+        is_alike = _is_within(each.value, kept.value) or _is_within(kept.value, each.value)
+        if not is_alike and each.is_exact == kept.is_exact:
+            return each
+    return None
 
 
 def _read(schema: _Schema, part: JsonPart, payload: bytes | None) -> _Reading | None:

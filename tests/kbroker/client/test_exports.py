@@ -229,14 +229,14 @@ def test_a_seed_has_the_record_that_was_exported(tmp_path, export, expected):
 def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypatch, capfd):
     monkeypatch.delenv("SCHEMA_REGISTRY_URL", raising=False)
     path = write(tmp_path, *(export for export, _ in EXPORTS))
-    assert main(["produce", "t", "--json", "--file", path, "--bootstrap", kafka.bootstrap]) == 0
+    options = ["--json", "--keep-schema-ids", "--file", path, "--bootstrap", kafka.bootstrap]
+    assert main(["produce", "t", *options]) == 0
     found = [(r.key, r.value, r.headers, r.timestamp) for r in kafka.records("t")]
     assert found == [(*expected, AT) for _, expected in EXPORTS]
     warnings = [
         "Topic 't' did not exist",
         "the header 'a' has no value",
         "kafka-ui saves the text that it shows",
-        "keeps the schema id 1",
         "--output json-each-row keeps them",
         "the value may differ from the record's",
     ]

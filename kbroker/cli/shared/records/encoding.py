@@ -1,14 +1,15 @@
 """The options of `produce` for schemas, and the records that wait for the end of its input.
 
 If `produce --json` is given no registry, it looks for a topic's subject in the cluster's topic
-`_schemas`, and refuses an object or a list if the subject is there.
+`_schemas`, and refuses an object or a list if the subject is there. It refuses an exported schema
+id too, unless the export is of this cluster.
 """
 
 from __future__ import annotations
 
 import marshal
 import time
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial, reduce
 from typing import TYPE_CHECKING, Any, Final
 
@@ -26,8 +27,10 @@ from kbroker.client.record_json.forms import (
     is_exported,
     is_json,
     json_parts,
+    likely_schema_id,
     without_schema,
 )
+from kbroker.client.records.reading import Isolation, Reader
 from kbroker.client.records.schema_ids import may_be_number
 from kbroker.common.inputs import UserError
 from kbroker.services.registry import SCHEMAS_TOPIC
@@ -48,7 +51,7 @@ if TYPE_CHECKING:
 
 HELD_IN_MEMORY_BYTES: Final = 16 << 20  # more goes to a temporary file
 PAUSE_S: Final = 0.1
-SUBJECTS_S: Final = 10.0  # to read the subjects of the cluster's own registry
+LOOKUP_S: Final = 10.0  # to read the cluster's own subjects, or the original of an exported record
 _IMPLIES: Final = "implies --encode, unless --json or a subject is given"
 _OPTIONS: Final = [f"{part}_{each}" for part in PARTS for each in ("subject", "version", "message")]
 _HINTS: Final = ("decimals", "skip_rules")  # options for keys and values alike
@@ -125,6 +128,7 @@ class Encoder:
         self._worked_s = 0.0
         self._has_failed = False
         self._subjects: set[str] | None = None
+        self.is_own_export = False  # `check_schema_id` has found a record's original here
 
     @property
     def has_no_subjects(self) -> bool:
@@ -187,10 +191,27 @@ class Encoder:
                     problem += " To store plain JSON, give it as a string."
                 raise UserError(problem)
 
+    def check_schema_id(
+        self, fields: dict[str, Any], record: GivenRecord, where: str, cluster: Cluster
+    ) -> None:
+        """Raise UserError for an exported schema id, unless the export is of this cluster.
+
+        The first record with an id decides for the input. Blocks, and must run in a Trio thread.
+        """
+        if self.is_own_export or not is_exported(fields) or not (found := likely_schema_id(record)):
+            return
+        self.is_own_export = trio.from_thread.run(_has_original, cluster, fields, record)
+        if not self.is_own_export:
+            raise UserError(
+                f"{where} was exported with the schema id {found}, which may mean another schema "
+                "here. To have it checked, add --registry-url URL. To keep it, add "
+                "--keep-schema-ids."
+            )
+
     async def _read_subjects(self, cluster: Cluster) -> set[str]:
         """Return those of the topic's subjects that the topic `_schemas` has."""
         problem = "It takes too long."
-        with trio.move_on_after(SUBJECTS_S):
+        with trio.move_on_after(LOOKUP_S):
             try:
                 if not await cluster.has_topic(SCHEMAS_TOPIC):
                     return set()
@@ -276,6 +297,22 @@ def _is_number(part: JsonPart) -> bool:
     """Return True for exported bytes that may only begin like a schema id."""
     is_copy = part.form is Form.FRAMED and not part.schema.subject
     return is_copy and isinstance(part.content, bytes) and may_be_number(part.content)
+
+
+async def _has_original(cluster: Cluster, fields: dict[str, Any], record: GivenRecord) -> bool:
+    """Return True if the cluster has an exported record at the offset that the export names."""
+    topic, partition, offset = fields.get("topic"), record.partition, fields.get("offset")
+    if not (isinstance(topic, str) and partition is not None and isinstance(offset, int)):
+        return False
+    # The caller refuses a record whose original cannot be read, and says how to go on.
+    with trio.move_on_after(LOOKUP_S), suppress(ClientError):
+        is_possible = 0 <= offset < 2**63 and await cluster.has_topic(topic)
+        if is_possible and partition < len((await cluster.topic(topic)).partitions):
+            reader = Reader(cluster, {(topic, partition): offset}, Isolation.READ_UNCOMMITTED)
+            for first, *_ in await reader.read(0):
+                found = first.offset, first.key, first.value, list(first.headers)
+                return found == (offset, record.key, record.value, list(record.headers))
+    return False
 
 
 def _failure(error: OSError) -> UserError:

@@ -117,13 +117,11 @@ def test_a_record_that_fits_only_another_subject_is_told_to_name_it(last, line):
     [
         ([ORDER], framed(1, b"broken"), "No schema here fits it"),
         ([PAYMENT], framed(256), '"value_subject": "payments-value"'),
-        ([ORDER | {"subject": "a"}, PAYMENT], framed(2), "also fits version 1 of subject 'a'"),
-        ([ORDER, RENAMED], framed(2), "also fits version 1 of subject 't-value'"),
-        ([ORDER, NAME], framed(2, b"\2a"), "does not fit subject 't-value'"),
-        ([], framed(2), "register its schema in the seed"),
     ],
 )
-def test_doubtful_bytes_are_kept_with_one_warning(last, caplog, schemas, value, warning):
+def test_bytes_without_a_schema_here_are_kept_with_one_warning(
+    last, caplog, schemas, value, warning
+):
     assert last(*schemas, exported(value), exported(value)).value == value
     (message,) = caplog.messages
     assert warning in message
@@ -132,9 +130,30 @@ def test_doubtful_bytes_are_kept_with_one_warning(last, caplog, schemas, value, 
 UNKNOWN_FIELD = b"\0\x12\3abc"
 
 
-def test_protobuf_with_fields_that_its_schema_lacks_keeps_its_id_with_a_warning(last, caplog):
-    line = exported(framed(1, UNKNOWN_FIELD))
-    assert last(PROTO, line, line).value == framed(1, UNKNOWN_FIELD)
+@pytest.mark.parametrize(
+    ("schemas", "value", "doubt"),
+    [
+        ([ORDER | {"subject": "a"}, PAYMENT], framed(2), "also fits version 1 of subject 'a'"),
+        ([ORDER, RENAMED], framed(2), "also fits version 1 of subject 't-value'"),
+        ([ORDER, NAME], framed(2, b"\2a"), "does not fit subject 't-value'"),
+        ([PROTO], framed(1, UNKNOWN_FIELD), "has fields which that schema lacks"),
+        ([], framed(2), "Register its schema in the seed"),
+    ],
+)
+def test_an_id_that_may_mean_another_schema_is_kept_only_on_request(
+    last, caplog, schemas, value, doubt
+):
+    with pytest.raises(UserError, match=doubt) as raised:
+        last(*schemas, exported(value))
+    (fix,) = re.findall(r"describe the topic with (\{.*?\})", str(raised.value))
+    assert last(*schemas, fix, exported(value)).value == value
+    assert last(*schemas, exported(value, keep_schema_ids=True)).value == value
+    assert not caplog.messages
+
+
+def test_protobuf_with_fields_that_its_named_subject_lacks_causes_one_warning(last, caplog):
+    named, line = {"topic": "t", "value_subject": "t-value"}, exported(framed(1, UNKNOWN_FIELD))
+    assert last(PROTO, named, line, line).value == framed(1, UNKNOWN_FIELD)
     (message,) = caplog.messages
     assert "version 1 of subject 't-value', which seems to lack some of its fields" in message
 

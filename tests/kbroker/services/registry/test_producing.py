@@ -131,7 +131,7 @@ def test_an_export_gets_the_ids_of_another_registry(served, run, tmp_path, optio
     assert found == [(3, ORDERS["avro"])] * 2
 
 
-def test_exported_schema_ids_are_refused_only_if_a_registry_is_given_and_fails(
+def test_exported_schema_ids_that_no_registry_can_check_are_kept_only_on_request(
     served, run, monkeypatch
 ):
     lines = [json.dumps({"offset": 0, "value": "\0\0\0\0\7\2k"})] * 2
@@ -141,9 +141,33 @@ def test_exported_schema_ids_are_refused_only_if_a_registry_is_given_and_fails(
         status, _, error = run("produce", "blind", "--json", lines=lines)
     assert (status, "add --keep-schema-ids" in error) == (1, True)
     monkeypatch.delenv(REGISTRY_URL_VARIABLE)
-    assert "Line 1 keeps the schema id 7" in run("produce", "blind", "--json", lines=lines)[2]
+    status, _, error = run("produce", "blind", "--json", lines=lines)
+    assert (status, "Line 1 was exported with the schema id 7" in error) == (1, True)
+    marked = [json.dumps(json.loads(each) | {"keep_schema_ids": True}) for each in lines]
+    assert run("produce", "blind", "--json", lines=marked)[0] == 0
     assert run("produce", "blind", "--json", "--keep-schema-ids", lines=lines) == (0, "", "")
     assert [each.value for each in served.records("blind")] == [b"\0\0\0\0\7\2k"] * 4
+
+
+def test_a_copy_within_a_cluster_keeps_its_schema_ids_without_a_registry(served, run, monkeypatch):
+    monkeypatch.delenv(REGISTRY_URL_VARIABLE)
+    served.produce("original", [{"value": ORDERS["avro"]}] * 2, value_subject="avro-value")
+    lines = run("consume", "original", "--until-end", "--json")[1].splitlines()
+    for change in (
+        {"value": "\0\0\0\0\1\2k"},
+        {"headers": [["__value_schema_id", "\0\0\0\0\7"]]},
+        {"offset": 2},
+        {"offset": 99},
+        {"offset": 2**70},
+        {"partition": 9},
+        {"topic": "elsewhere"},
+        {"topic": ["original"]},
+    ):
+        foreign = [json.dumps(json.loads(lines[0]) | change)]
+        status, _, error = run("produce", "same", "--json", lines=foreign)
+        assert (status, "--keep-schema-ids" in error) == (1, True), change
+    assert run("produce", "same", "--json", lines=lines) == (0, "", "")
+    assert contents(served, "same") == contents(served, "original")
 
 
 def test_exported_bytes_that_are_refused_are_not_copied_unchecked(served, run):
