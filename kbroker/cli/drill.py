@@ -164,7 +164,10 @@ def run(arguments: argparse.Namespace) -> int:
                 silence()
 
             options = replace(
-                options, is_command_in_file=is_command_in_file, on_long_work=screen.tell
+                options,
+                is_command_in_file=is_command_in_file,
+                on_long_work=screen.tell,
+                on_suspicion=screen.tell_lastingly,
             )
             drilling = partial(run_drills, options, show, on_progress=bar.count)
             until_reported.enter_context(interruption.by_signals(ending_signals()))

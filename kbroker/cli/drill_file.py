@@ -54,8 +54,7 @@ def with_file(
         raise UserError(f"--options {path} is not TOML: {error}.") from error
     try:
         known = _names(parser)
-        _check_places(table, text, known)
-        _check_failures(table, text, known)
+        _check_places(table, known)
         accept, keep = (table.pop(each, []) for each in TABLES)
         merged = parser.parse_args(list(_words(table, known)))
         _check_keys(merged)
@@ -90,71 +89,43 @@ def _names(parser: argparse.ArgumentParser) -> set[str]:
     return known - {"help", "options", "example"} | {"command"}
 
 
-def _check_places(table: Mapping[str, object], text: str, known: set[str]) -> None:
+def _check_places(table: Mapping[str, Any], known: set[str]) -> None:
     """Raise UserError for an option below a table's header, which TOML puts into that table."""
-    for name, entries in table.items():
-        if name != "services":
-            _check_table([name], entries, text, known)
-        elif isinstance(entries, dict):
-            _check_services(entries, text, known)
+    for name, value in table.items():
+        if name in _TABLES:
+            _check_table([name], value, known)
+        elif name == "services" and isinstance(value, dict):
+            _check_services(value, known)
+        elif name in TABLES and isinstance(value, list):
+            for entry in (each for each in value if isinstance(each, dict)):
+                # An accepted failure has a key named service too, whose value is a name.
+                own = set() if isinstance(entry.get("service"), bool) else {"service"}
+                _check_table([f"[{name}]"], entry, known - own)
 
 
-def _check_services(tables: Mapping[str, object], text: str, known: set[str]) -> None:
+def _check_services(tables: Mapping[str, object], known: set[str]) -> None:
     shared = known - {*SERVICE_KEYS}
     for name, table in tables.items():
         if not isinstance(table, dict):
-            _check_table(["services"], {name: table}, text, shared)
+            _check_table(["services"], {name: table}, shared)
             continue
-        _check_table(["services", name], dict.fromkeys(table), text, shared)
+        _check_table(["services", name], table, shared)
         for key, entries in table.items():
-            _check_table(["services", name, key], entries, text, known)
+            # A link to a service usually has that service's name.
+            own = {*tables} if key == "link" else set()
+            _check_table(["services", name, key], entries, known - own)
 
 
-def _check_table(names: Sequence[str], entries: object, text: str, known: set[str]) -> None:
-    dotted = r"""["']?[ \t]*\.[ \t"']*""".join(map(re.escape, names))
-    header = re.search(rf"""^[ \t]*\[[ \t"']*{dotted}(?![\w-]).*?\]""", text, re.MULTILINE)
-    if header is None or not isinstance(entries, dict):
-        return
-    below = text[header.end() :]
-    if names[0] != "services" or names[1:]:  # the next service has such keys by right
-        below = re.split(r"^[ \t]*\[[ \t]*services\b", below, maxsplit=1, flags=re.MULTILINE)[0]
-    for path, value in flat(entries):
-        if re.fullmatch(_OWN_VALUES.get(names[-1], "(?!)"), str(value)):
-            continue
-        for key in path.split("."):
-            rest = "[=.]" if key in _TABLES else "="
-            is_bare = re.search(rf"^[ \t]*{re.escape(key)}[ \t]*{rest}", below, re.MULTILINE)
-            if is_bare and (option := key.replace("_", "-")) in known:
-                is_own = bool(names[2:]) and option in SERVICE_KEYS
-                above = "that header" if is_own else "the first table"
-                quoted = f', or write "{key}" in quotes if it belongs there' * (
-                    names[-1] in _TABLES
-                )
-                raise UserError(
-                    f"{key} is below [{'.'.join(names)}], so TOML makes it a part of that table. "
-                    f"Move it above {above}{quoted}."
-                )
-
-
-def _check_failures(table: Mapping[str, object], text: str, known: set[str]) -> None:
-    """Raise UserError if `[[accept]]` or `[[keep]]` is written inline, or contains an option.
-
-    No entry could be appended to an inline array, and TOML puts an option that is written below a
-    table's header into that table.
-    """
-    for name in TABLES:
-        try:
-            entries = tomllib.loads(f"{text}\n[[{name}]]")[name] if name in table else []
-        except tomllib.TOMLDecodeError as error:
+def _check_table(names: Sequence[str], entries: object, known: set[str]) -> None:
+    for key, value in entries.items() if isinstance(entries, dict) else ():
+        option = key.replace("_", "-")
+        is_option = option in known and (option in _TABLES or not isinstance(value, dict))
+        if is_option and not re.fullmatch(_OWN_VALUES.get(names[-1], "(?!)"), str(value)):
+            above = "that header" if names[2:] and option in SERVICE_KEYS else "the first table"
+            as_list = f', or write {names[-1]} = ["{key}=..."] if it belongs there'
             raise UserError(
-                f"Begin each entry of {name} with the line [[{name}]], as a failure prints it."
-            ) from error
-        # An accepted failure has a key named service too, whose value is a name.
-        keys = (k for e in entries for k, v in e.items() if k != "service" or isinstance(v, bool))
-        for key in (key for key in keys if key.replace("_", "-") in known):
-            raise UserError(
-                f"{key} is below [[{name}]], so TOML makes it a part of that table. Move it above "
-                "the first table."
+                f"{key} is an option, but TOML reads it as a part of [{'.'.join(names)}]. "
+                f"Move it above {above}{as_list if names[-1] in _TABLES else ''}."
             )
 
 

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, TextIO
 
 from kbroker.drills.reports.coverage import is_unplanned
 from kbroker.drills.reports.text import NAME_WIDTH, SCENARIO_WIDTH, line, wrapped
-from kbroker.drills.wording import SUSPECTED
 
 if TYPE_CHECKING:
     from kbroker.drills.options import Options
@@ -45,15 +44,17 @@ class Screen:
     def tell(self, sentence: str) -> None:
         """Print a progress message or, in brief mode, show it below the progress bar.
 
-        Messages about the baseline run or a suspected bug are always printed, so that they stay.
+        Messages about the baseline run are always printed, so that they stay.
         """
-        stays = self._baseline is None or sentence.startswith(SUSPECTED)
-        if self._is_brief and self._bar.is_shown and not stays:
+        if self._is_brief and self._bar.is_shown and self._baseline is not None:
             self._sentence = sentence
             self._remark()
         else:
-            with self._bar.hidden():
-                _print(sentence, sys.stderr)
+            self.tell_lastingly(sentence)
+
+    def tell_lastingly(self, sentence: str) -> None:
+        with self._bar.hidden():
+            _print(sentence, sys.stderr)
 
     def _remark(self) -> None:
         failed = f"{len(self._failed)} failed. " if self._failed else ""

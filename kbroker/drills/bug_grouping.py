@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, get_args
 
-from .old_words import BASELINE, DUPLICATED
+from .catalogue import BASELINE
 from .report_types import DrillBug, Harm
 from .wording import COMMAND_FAILED, OWN_RULES, errors_in, mistake_of
 
@@ -25,8 +25,8 @@ RULES: Final[dict[Harm, tuple[str, ...]]] = {
         *("stuck", "partition-without-owner", "eviction-loop", "restart-loop", "stalled-member"),
         "producers-fence-each-other",
     ),
-    DUPLICATED: (
-        *(DUPLICATED, "uncommitted", "stored-twice", "foreign-commit", "commit-goes-back"),
+    "duplicated": (
+        *("duplicated", "uncommitted", "stored-twice", "foreign-commit", "commit-goes-back"),
         *("commit-one-short", "input-outside-transaction"),
     ),
     "reordered": ("reordered", "retry-overtaken", "key-in-two-partitions"),
@@ -109,7 +109,7 @@ def bug_from(group: Sequence[Occurrence]) -> DrillBug:
     findings = [each.finding for each in group if each.run is first.run and each.finding]
     return DrillBug(
         harm=harm_of(first.finding),
-        cells=list(dict.fromkeys(name for each in group for name in each.scenarios)),
+        scenarios=list(dict.fromkeys(name for each in group for name in each.scenarios)),
         drills=list(dict.fromkeys(name for each in group for name in each.drills)),
         repeat=first.run.repeat,
         example=replace(first.run, findings=findings),
@@ -124,7 +124,7 @@ def _rank(occurrence: Occurrence) -> tuple[bool, int, bool]:
     finding = occurrence.finding
     is_of_results = finding is not None and finding.rule in OWN_RULES
     return (
-        BASELINE not in occurrence.drills,
+        BASELINE.name not in occurrence.drills,
         get_args(Harm).index(harm_of(finding)),
         not is_of_results,
     )

@@ -27,7 +27,6 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 from .events.proof import why_not_recovered
 from .faults.fault import Target
 from .faults.moments import Site
-from .old_words import BASELINE
 from .wording import OWN_HARMS, RESULT_HARMS
 
 if TYPE_CHECKING:
@@ -37,6 +36,7 @@ if TYPE_CHECKING:
 
 BugKey: TypeAlias = tuple[str, ...]
 
+NO_FAULT: Final = "calm"  # in place of a fault's name, as in the id "harm-after:calm"
 ERROR_WORDS: Final = 4  # how many words identify a message; later ones are often a record's data
 _OF_PRODUCERS: Final = (Site.WRITE, Site.END, Site.ENLIST, Site.INIT, Site.PRODUCER_ID)
 _ERROR: Final = re.compile(r"\b(\w*(?:Exception|Error)\b|panic(?=:))(.*)")
@@ -45,9 +45,7 @@ _VALUES: Final = re.compile(r"""'[^']*'|"[^"]*"|[\w.:/@-]*[\d/@][\w.:/@-]*""")
 
 def bug_of(observed: Observations, finding: DrillFinding) -> BugKey:
     """Return a key that is equal for all findings of one bug, whatever their scenario or level."""
-    # `causes` has what earlier releases diagnosed, which may tell two findings of one bug apart.
-    named = finding.diagnoses[0].id if finding.diagnoses else ""
-    cause = (named or (finding.causes or [finding.cause])[0]) if finding.rule in OWN_HARMS else ""
+    cause = finding.diagnoses[0].id if finding.diagnoses and finding.rule in OWN_HARMS else ""
     signs = finding.sources if finding.rule in RESULT_HARMS else [symptom_of(observed, finding)]
     return finding.rule, finding.service, cause, *(() if cause else sorted(signs))
 
@@ -126,7 +124,7 @@ def _kind_of(scenario: Scenario) -> str:
         f"fault-at-{scenario.moment.callee}" if each.target is Target.CALL else each.name
         for each in unloaded or scenario.faults
     )
-    return "+".join(names) or BASELINE
+    return "+".join(names) or NO_FAULT
 
 
 def _part_hit(scenario: Scenario) -> str:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from . import old_words
 from .faults.fault import OUTAGE_S, Target
 from .faults.names import parse_scenario, split_service
 from .faults.scenarios import naming, why_illegal
@@ -57,7 +56,7 @@ def _also_at_links(drill: NamedDrill) -> NamedDrill:
     return drill._replace(at_links=drill.scenarios[0].faults)
 
 
-BASELINE: Final = NamedDrill(old_words.BASELINE, "No fault is injected.", (), ())
+BASELINE: Final = NamedDrill("baseline", "No fault is injected.", (), ())
 
 _NAMED: Final = (
     _named(

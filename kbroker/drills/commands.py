@@ -7,8 +7,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.system.commands import quote, quote_unprintable
 
-from .old_words import printed
-
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
@@ -19,7 +17,7 @@ def repeat_command(options: Options, name: str) -> str:
     """Return the command that runs only the drill or the scenario with this name."""
     is_left_out = options.is_command_in_file or options.named_services
     command = [] if is_left_out else ["--", *options.command]
-    return shell_text([*options.repeat, "--only", printed(name), *command])
+    return shell_text([*options.repeat, "--only", name, *command])
 
 
 def history_command(options: Options, names: Sequence[str]) -> str:

@@ -141,6 +141,7 @@ def drill(
             encode_seed=encode,
             templates=texts,
             on_long_work=on_progress,
+            on_suspicion=on_progress,
             accepted=read_accepted(accept, *names),
             kept=read_kept(keep, *names),
         )

@@ -1,47 +1,72 @@
-"""Translates between the drills' words and those of releases up to 0.20, which programs still use.
+"""Translates the drills' words into the older ones that programs read, as in the JSON report.
 
-The values and field names in `report_types.py` never change, because they are the JSON report and
-the result of `kbroker.testing.drill`. Text for people goes through `printed`, and a user may type
-either word. Code uses the constants below, and the properties that `report_types.py` has for its
-older fields.
+The code and all text for people say scenario, fault, baseline and duplicated.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from dataclasses import fields, is_dataclass, replace
+from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.harness.control.errors import InvalidArgument
+from .report_types import DrillBug, DrillResult, Moment, ScenarioResult
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Callable, Iterable
 
-BASELINE: Final = "calm"  # the name of the baseline run
-DUPLICATED: Final = "repeated"  # a finding's rule, and a bug's harm
-FAULT: Final = "trouble"  # a kind of moment in a timeline
+_WORDS: Final = {"baseline": "calm", "duplicated": "repeated", "fault": "trouble"}
+_KEYS: Final = {
+    "scenarios": "cells",
+    "scenarios_tried": "cells_tried",
+    "fault": "trouble",
+    "faults": "troubles",
+    "faults_tried": "troubles_tried",
+    "is_fault": "is_trouble",
+    "duplicated_in": "repeated_in",
+}
+# Beside `harm` and `rule`. Others may hold the user's words, such as a service called "baseline".
+_FIELD_WITH_WORDS: Final[dict[type, str]] = {
+    DrillResult: "name",
+    DrillBug: "drills",
+    Moment: "kind",
+}
 
-_PRINTED: Final = {BASELINE: "baseline", DUPLICATED: "duplicated", FAULT: "fault"}
+
+def old_word(word: str) -> str:
+    """Return a drill's name, a harm or a kind of moment as programs read it, such as "calm"."""
+    return _WORDS.get(word, word)
 
 
-def printed(value: str) -> str:
-    """Return the word to print for a value of the JSON report, such as "baseline" for "calm"."""
-    return _PRINTED.get(value, value)
+def new_word(word: str) -> str:
+    """Undo `old_word`, so that a program can pass on a drill's name or a harm that it has read."""
+    return next((new for new, old in _WORDS.items() if old == word), word)
 
 
 def drill_names(words: Iterable[str]) -> list[str]:
-    """Return the drill names that a user typed, with "baseline" as the JSON report's "calm"."""
-    return [BASELINE if each == _PRINTED[BASELINE] else each for each in words]
+    return [*map(new_word, words)]
 
 
-def harm_named(word: str) -> str:
-    """Return a kind of failure as the JSON report spells it: "duplicated" becomes "repeated"."""
-    return DUPLICATED if word == _PRINTED[DUPLICATED] else word
+def old_key(kind: type, name: str) -> str:
+    """Return the JSON report's key for a field of a class of the report."""
+    return name if kind is ScenarioResult else _KEYS.get(name, name)  # its `fault` is no "trouble"
 
 
-def with_new_keys(table: Mapping[str, object]) -> dict[str, object]:
-    """Return a copy of an options table with the old key `cells` renamed to `scenarios`.
+def translated(value: Any, word_of: Callable[[str], str]) -> Any:
+    """Copy a report or a part of one, with `old_word` or `new_word` applied to its values."""
+    if isinstance(value, list):
+        return [translated(each, word_of) for each in value]
+    if not is_dataclass(value) or isinstance(value, type):
+        return value
+    own = {each.name: translated(getattr(value, each.name), word_of) for each in fields(value)}
+    for name in own.keys() & {"harm", "rule", _FIELD_WITH_WORDS.get(type(value))}:
+        own[name] = word_of(own[name]) if isinstance(own[name], str) else [*map(word_of, own[name])]
+    return replace(value, **own)
 
-    Raises InvalidArgument if the table has both.
-    """
-    if "cells" in table and "scenarios" in table:
-        raise InvalidArgument("The key cells is an older name of scenarios. Give only one of them.")
-    return {"scenarios" if key == "cells" else key: value for key, value in table.items()}
+
+def with_old_keys(value: Any) -> Any:
+    """Convert a report or a part of one to JSON's types."""
+    if isinstance(value, list):
+        return [*map(with_old_keys, value)]
+    if not is_dataclass(value):
+        return value
+    kind = type(value)
+    return {old_key(kind, e.name): with_old_keys(getattr(value, e.name)) for e in fields(value)}

@@ -7,7 +7,6 @@ from typing import Any, get_args
 from kbroker.harness.check.findings import LEVELS
 
 from .bug_grouping import harm_of
-from .old_words import printed
 from .report_types import DrillFinding, Harm
 from .wording import COMMAND_FAILED, OWN_RULES
 
@@ -40,4 +39,4 @@ def clause_of(finding: DrillFinding) -> str:
     message = finding.message.removesuffix(".")
     if finding.rule == COMMAND_FAILED:
         return message[:1].lower() + message[1:]
-    return f"{printed(finding.rule)}: {message}"
+    return f"{finding.rule}: {message}"

@@ -41,6 +41,7 @@ class Ran(NamedTuple):
 
     printed: bytes
     failure: str | None  # a clause, such as "exited with status 1: no such table"
+    status: int | None = None  # None if it has not ended, or has printed too much
 
 
 @asynccontextmanager
@@ -65,9 +66,9 @@ async def shell_command(
                 ran = Ran(b"", f"printed more than {FILE_BYTES_MAX} bytes")
             elif status:
                 errors = read_at(stderr.fileno(), _size(stderr, FILE_BYTES_MAX), 0)
-                ran = Ran(printed, ending_text(status, errors or printed))
+                ran = Ran(printed, ending_text(status, errors or printed), status)
             else:
-                ran = Ran(printed, None)
+                ran = Ran(printed, None, status)
             if group.is_alive():
                 yield ran
                 return

@@ -1,6 +1,7 @@
 """The outcome of drills, from which all reports are made.
 
-The JSON report has these fields under the same names, so users rely on them.
+Users rely on these fields, which the JSON report and the result of `kbroker.testing.drill` have.
+`old_words.py` lists the few names and values that differ there.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ ScenarioOutcome: TypeAlias = Literal[
     "ok", "warning", "accepted", "failed", "not reached", "untried"
 ]
 # The worst first. "other" is for tests that fail, a service without results, and the like.
-Harm: TypeAlias = Literal["lost", "wrong", "stuck", "repeated", "reordered", "other"]
+Harm: TypeAlias = Literal["lost", "wrong", "stuck", "duplicated", "reordered", "other"]
 PromiseName: TypeAlias = Literal["at-least-once", "exactly-once", "ordered"]
 EssentialState: TypeAlias = Literal[
     "happened",  # whatever harm it did
@@ -35,11 +36,7 @@ class StoryLine:
 
     time: float | None  # in seconds since its round began; None for a remark on what followed
     text: str  # such as "fetched from orders-2, offset 17"
-    is_trouble: bool = False
-
-    @property
-    def is_fault(self) -> bool:
-        return self.is_trouble
+    is_fault: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,15 +44,13 @@ class Diagnosis:
     """The likely cause of some of the lost, duplicated or wrong output in a finding."""
 
     id: str = ""  # of the mistake or the library's bug; empty if only the symptom is known
-    cause: str = ""  # the item of the finding's `causes` that belongs to these results
-    service: str = ""  # which earlier releases blamed, if the finding now blames none
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillFinding(Finding):
     """A problem found by the checker of Kafka requests, or by the drill itself.
 
-    The drill's own rules are `command-failed`, `lost`, `wrong`, `repeated` (duplicated),
+    The drill's own rules are `command-failed`, `lost`, `wrong`, `duplicated`,
     `reordered`, `stuck`, `uncommitted`, `set-aside` and `no-result`. For them, `results` has the
     first of the `count` affected results, and `cause` is the likely mistake, if events show one.
 
@@ -68,8 +63,6 @@ class DrillFinding(Finding):
     headline: str = ""  # the sentence that opens the story, such as "o17 was lost."
     story: list[StoryLine] = field(default_factory=list)
     id: str = ""  # of the likely mistake or the library's bug, or else of the symptom
-    # The causes of all its results, as an accepted failure names them. An unnamed one is empty.
-    causes: list[str] = field(default_factory=list)
     diagnoses: list[Diagnosis] = field(default_factory=list)  # of all its results
     # Where its results are: topics, "--results", "NAME:results" or "--invariant".
     sources: list[str] = field(default_factory=list)
@@ -78,13 +71,9 @@ class DrillFinding(Finding):
     library_bug: str = ""  # a sentence, if this is a library's known bug; `fix` is then that bug's
     service: str = ""  # in a system, the service that is to blame
     # The topics between two services in which its record was duplicated, as it may be.
-    repeated_in: list[str] = field(default_factory=list)
+    duplicated_in: list[str] = field(default_factory=list)
     is_of_setup: bool = False  # a command or an option has failed the baseline run; it is no bug
     sightings: str = ""  # the end of `message` that says why an unconfirmed error is a warning
-
-    @property
-    def duplicated_in(self) -> list[str]:
-        return self.repeated_in
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -94,18 +83,13 @@ class Accepted:
     reason: str
     harm: str  # a finding's rule
     service: str = ""  # of a system; empty for any
-    id: str = ""  # of a mistake, a symptom or a library's bug; a rule of the checker needs none
+    # Of a mistake, a symptom or a library's bug. A rule of the checker needs none, and another harm
+    # without one is covered only in its `scenarios`.
+    id: str = ""
     also: list[str] = field(default_factory=list)  # its further ids, and rules of the checker
-    # Earlier releases printed one of these in place of an id. With none, it covers its `scenarios`.
-    cause: str = ""
-    symptom: str = ""
     where: list[str] = field(default_factory=list)  # topics, or "--results"; empty for any
-    cells: list[str]  # in which it was found; commas join the scenarios of a history
+    scenarios: list[str]  # in which it was found; commas join the scenarios of a history
     frequency: str = ""  # among the reruns of the first scenario, such as "2 of 3"
-
-    @property
-    def scenarios(self) -> list[str]:
-        return self.cells
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,7 +108,7 @@ class Moment:
     """One event on a drill's timeline, such as a fetch, a commit or an injected fault."""
 
     time: float  # in seconds since the drill began
-    kind: Literal["fetch", "write", "commit", "transaction", "group", "trouble", "process"]
+    kind: Literal["fetch", "write", "commit", "transaction", "group", "fault", "process"]
     actor: str  # a client id, a group, or an instance of the service
     text: str  # such as "offsets 5 to 9 of orders-0", or "SIGKILL"
     failure: str | None = None  # such as "a lost response"
@@ -152,15 +136,11 @@ class EssentialResult:
     """Whether a fault that every run must try, such as a crash, was injected, or why not."""
 
     name: str  # a noun, such as "a deployment", or the entry of a kept failure
-    cells: list[str]  # those of this shard; empty if it is not applicable
+    scenarios: list[str]  # those of this shard; empty if it is not applicable
     state: EssentialState
     reason: str = ""  # a clause, unless it has happened
     is_kept: bool = False  # a failure that the team has kept
     to_skip: str = ""  # if it is "not reached", the value of --skip that leaves out those scenarios
-
-    @property
-    def scenarios(self) -> list[str]:
-        return self.cells
 
     @property
     def is_missing(self) -> bool:
@@ -178,26 +158,10 @@ class PartResult:
     """
 
     name: Literal["application", "library"]
-    troubles: int
-    troubles_tried: int  # in at least one scenario
-    cells: int
-    cells_tried: int
-
-    @property
-    def faults(self) -> int:
-        return self.troubles
-
-    @property
-    def faults_tried(self) -> int:
-        return self.troubles_tried
-
-    @property
-    def scenarios(self) -> int:
-        return self.cells
-
-    @property
-    def scenarios_tried(self) -> int:
-        return self.cells_tried
+    faults: int
+    faults_tried: int  # in at least one scenario
+    scenarios: int
+    scenarios_tried: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -232,16 +196,16 @@ class ServiceResult:
 class DrillResult:
     """The result of one drill: one run of a test suite, or one or more rounds of a service.
 
-    The first in a report is the baseline run, whose `name` is "calm".
+    The first in a report is the baseline run, whose `name` is "baseline".
     """
 
     name: str
     result: Literal["ok", "failed", "not reached"]
     reason: str  # one clause: why it failed or was not reached, or a remark on a result "ok"
-    trouble: str  # a sentence on what the drill does
+    fault: str  # a sentence on what the drill does
     questions: list[Question]  # those that this drill can answer
     findings: list[DrillFinding]  # errors first; a drill has failed if it has one
-    troubles: list[str]  # the faults that were injected, as clauses
+    faults: list[str]  # the faults that were injected, as clauses
     unchecked: list[str]
     repeat: str  # the shell command that runs this drill alone
     seconds: float
@@ -251,7 +215,7 @@ class DrillResult:
     moments_left_out: int = 0
     # The rest is only for a service.
     has_warning: bool = False  # it is "ok", but has a warning that the baseline run had not
-    cells: list[ScenarioResult] = field(default_factory=list)
+    scenarios: list[ScenarioResult] = field(default_factory=list)
     failures: int = 0  # among the `repeats`, which are reruns on a fresh service
     repeats: int = 0
     confirmed_in: str | None = None  # the scenario that was rerun, with the fewest faults
@@ -264,18 +228,6 @@ class DrillResult:
     on_accepting: list[str] = field(default_factory=list)
     # Of the baseline run: all fields that differ between its rounds, such as "the field at of out".
     masked: list[str] = field(default_factory=list)
-
-    @property
-    def fault(self) -> str:
-        return self.trouble
-
-    @property
-    def faults(self) -> list[str]:
-        return self.troubles
-
-    @property
-    def scenarios(self) -> list[ScenarioResult]:
-        return self.cells
 
     @property
     def is_untried(self) -> bool:
@@ -296,7 +248,7 @@ class DrillBug:
     """One bug of the application, or like harm without a diagnosis, in one or more drills."""
 
     harm: Harm
-    cells: list[str]  # of a service; commas join the scenarios of a history
+    scenarios: list[str]  # of a service; commas join the scenarios of a history
     drills: list[str]  # the names of those that it has failed
     repeat: str  # the shell command that shows it again
     # The lines to append to the options file, if it can be accepted or kept.
@@ -304,10 +256,6 @@ class DrillBug:
     to_keep: str = ""
     # The one run or round that tells its story. `findings` has only the errors of this bug.
     example: DrillResult
-
-    @property
-    def scenarios(self) -> list[str]:
-        return self.cells
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

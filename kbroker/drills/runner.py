@@ -59,8 +59,12 @@ async def run_drills(
     progress messages and errors, but not yet in the report's commands: see `Passwords`.
     """
     interruption = interruption or Interruption()
-    passwords, tell = Passwords(options), options.on_long_work
-    options = replace(options, on_long_work=lambda text: tell(passwords.hide(text)))
+    passwords, tell, warn = Passwords(options), options.on_long_work, options.on_suspicion
+    options = replace(
+        options,
+        on_long_work=lambda text: tell(passwords.hide(text)),
+        on_suspicion=lambda text: warn(passwords.hide(text)),
+    )
 
     def show(result: DrillResult) -> None:
         on_result(passwords.hide_in(result))

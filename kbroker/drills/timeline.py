@@ -20,12 +20,10 @@ from kbroker.harness.check.events import (
     Written,
 )
 
-from .old_words import FAULT
-
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Event
 
-Kind: TypeAlias = Literal["fetch", "write", "commit", "transaction", "group", "trouble", "process"]
+Kind: TypeAlias = Literal["fetch", "write", "commit", "transaction", "group", "fault", "process"]
 
 MOMENTS_MAX: Final = 2000
 BEFORE_MAX: Final = 100  # the moments of clients that are kept before a fault
@@ -69,7 +67,7 @@ class Timeline:
             return
         actor = ": ".join(filter(None, (service, noted.actor)))
         noted = noted._replace(actor=actor[:CHARACTERS_MAX], text=noted.text[:CHARACTERS_MAX])
-        if noted.kind in (FAULT, "process"):
+        if noted.kind in ("fault", "process"):
             self._kept += [*self._recent, noted][len(self._kept) - MOMENTS_MAX :]
             self._recent.clear()
             self._wanted = AFTER_MAX

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, cut, printable
 
-from .old_words import BASELINE, DUPLICATED, printed
+from .catalogue import BASELINE
 from .printed import without_colours
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 COMMAND_FAILED: Final = "command-failed"
 INVARIANT: Final = "--invariant"  # the source of a failed invariant
-RESULT_HARMS: Final = ("lost", "wrong", DUPLICATED, "reordered")
+RESULT_HARMS: Final = ("lost", "wrong", "duplicated", "reordered")
 STALLS: Final = ("stuck", "uncommitted")
 OWN_HARMS: Final = (*RESULT_HARMS, *STALLS)
 OWN_RULES: Final = (COMMAND_FAILED, *OWN_HARMS, "set-aside")
@@ -42,12 +42,11 @@ UNVERIFIED: Final = (
     "run. Name all fields that must not differ with --identify, or leave that promise to "
     "--invariant."
 )
-SUSPECTED: Final = "Suspected in"  # begins the sentences that stay on the terminal during a search
 _HARMS: Final = {
     "lost": "records are lost",
     "wrong": "results are wrong",
     "stuck": "the work gets stuck",
-    DUPLICATED: "records are duplicated",
+    "duplicated": "records are duplicated",
     "reordered": "records are reordered",
 }
 
@@ -87,7 +86,7 @@ def errors_in(drill: DrillResult) -> list[DrillFinding]:
 
 
 def rule_and_message(finding: DrillFinding) -> str:
-    return f"{printed(finding.rule)}: {finding.message}"
+    return f"{finding.rule}: {finding.message}"
 
 
 def reason_of(result: DrillResult) -> str:
@@ -131,7 +130,7 @@ def without_remarks_of(baseline: DrillResult, result: DrillResult) -> DrillResul
 
 
 def _is_about(reason: str, finding: DrillFinding) -> bool:
-    return reason.startswith(f"{printed(finding.rule)}: ")
+    return reason.startswith(f"{finding.rule}: ")
 
 
 def harm_text(finding: DrillFinding) -> str:
@@ -141,7 +140,7 @@ def harm_text(finding: DrillFinding) -> str:
 
 
 def finding_title(finding: DrillFinding) -> str:
-    return of_service(finding.service, f"{one_line(printed(finding.rule))}: {harm_text(finding)}")
+    return of_service(finding.service, f"{one_line(finding.rule)}: {harm_text(finding)}")
 
 
 def result_lines(finding: DrillFinding, shown_max: int) -> list[str]:
@@ -179,8 +178,8 @@ def remarks_in(drills: Sequence[DrillResult]) -> list[Remark]:
         for finding in drill.findings:
             if finding.level != "error" and not finding.accepted_by:
                 names = remarks.setdefault(mistake_of(finding), Remark(finding, [])).drills
-                if printed(drill.name) not in names:
-                    names.append(printed(drill.name))
+                if drill.name not in names:
+                    names.append(drill.name)
     return sorted(remarks.values(), key=lambda each: each.finding.level == "note")
 
 
@@ -191,7 +190,7 @@ def unchecked_in(drills: Sequence[DrillResult]) -> list[str]:
 def is_success(report: DrillReport) -> bool:
     """Return True if a drill has passed, none has failed, and no required fault was left out."""
     passed = any(
-        each.outcome in ("ok", "warning") and each.name != BASELINE for each in report.drills
+        each.outcome in ("ok", "warning") and each.name != BASELINE.name for each in report.drills
     )
     is_missing = report.missing_essentials or report.never_hit
     return passed and not (report.has_failed or is_missing or report.interrupted_by)
@@ -232,9 +231,9 @@ def _tolerated_text(report: DrillReport) -> str:
 
 def _tally(report: DrillReport) -> str:
     """Count the drills by their result. The baseline run is no drill, since it has no fault."""
-    counts = Counter(each.result for each in report.drills if each.name != BASELINE)
+    counts = Counter(each.result for each in report.drills if each.name != BASELINE.name)
     total = count_text(counts.total(), "drill")
-    warned = sum(each.has_warning for each in report.drills if each.name != BASELINE)
+    warned = sum(each.has_warning for each in report.drills if each.name != BASELINE.name)
     accepted = sum(each.outcome == "accepted" for each in report.drills)
     tally = f"{counts['ok'] - warned - accepted} ok, "
     tally += f"{warned} with a warning, " if warned else ""
@@ -242,7 +241,7 @@ def _tally(report: DrillReport) -> str:
     untried = sum(each.is_untried for each in report.drills)
     tally += f"{counts['failed']} failed, {counts['not reached'] - untried} not reached"
     tally += f", {untried} untried" if untried else ""
-    if any(each.name == BASELINE and each.result == "failed" for each in report.drills):
+    if any(each.name == BASELINE.name and each.result == "failed" for each in report.drills):
         if counts:
             return f"The baseline run failed. {total}: {tally}."
         return "The baseline run failed, so no drill was run."
@@ -294,7 +293,7 @@ def bug_title(report: DrillReport, number: int) -> str:
         harm = (seen or own) if is_command else one_line(rules[0])
     noun = "Failure" if any(map(may_be_several, report.bugs)) else "Bug"
     count = f"{noun} {number} of {total}" + (f", in {one_line(service)}" if service else "")
-    if bug.example.name != BASELINE:
+    if bug.example.name != BASELINE.name:
         return f"{count}: {harm}" + ", because of one or more bugs" * may_be_several(bug)
     if bug.harm in ("other", "stuck"):
         count += ", or a problem of the set-up"
@@ -314,7 +313,7 @@ def service_to_blame(bug: DrillBug) -> str:
 
 def places_of(bug: DrillBug) -> list[str]:
     """Return the scenarios in which a bug was seen or, for a test suite, the drills."""
-    return bug.scenarios or [printed(each) for each in bug.drills]
+    return bug.scenarios or bug.drills
 
 
 def _search_text(report: DrillReport) -> str:

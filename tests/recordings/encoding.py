@@ -1,8 +1,7 @@
 """Converts the judge's input to JSON and back.
 
 An object is stored with the name of its class, and without the fields that have their default. So
-a recording survives a new field and a moved module, and a renamed class or field if it is
-listed in `_STORED_AS`.
+a recording survives a new field and a moved module.
 """
 
 import dataclasses
@@ -22,8 +21,6 @@ MODULES = (
     *(f"drills.events.{each}" for each in ("log", "observations", "summary", "survivors", "trace")),
     *(f"drills.faults.{each}" for each in ("scenarios", "events", "moments", "profile")),
 )
-_STORED_AS = {"Observations": "Played", "observed": "played"}
-_READ_AS = {stored: name for name, stored in _STORED_AS.items()}
 _COLLECTIONS = {"tuple": tuple, "set": set, "frozenset": frozenset}
 
 
@@ -79,12 +76,12 @@ def encode(value, scrub=lambda text: text):
         assert _classes().get(kind.__name__) is kind, f"add the module of {kind} to MODULES"
         if isinstance(value, enum.Enum):
             return {"class": kind.__name__, "member": value.name}
-        found = {"class": _STORED_AS.get(kind.__name__, kind.__name__)}
+        found = {"class": kind.__name__}
         if kind.__eq__ is object.__eq__:
             if id(value) in numbers:
                 return {"same": numbers[id(value)]}
             found["id"] = numbers[id(value)] = len(numbers)
-        fields = {_STORED_AS.get(name, name): convert(e) for name, e in _fields_of(value).items()}
+        fields = {name: convert(e) for name, e in _fields_of(value).items()}
         return found | {"fields": fields}
 
     return convert(value)
@@ -113,8 +110,8 @@ def decode(encoded):
             case {"class": name, "member": member}:
                 return _classes()[name][member]
             case {"class": name, "fields": fields}:
-                own = {_READ_AS.get(key, key): convert(each) for key, each in fields.items()}
-                made = _build(_classes()[_READ_AS.get(name, name)], own)
+                own = {key: convert(each) for key, each in fields.items()}
+                made = _build(_classes()[name], own)
                 objects[value.get("id")] = made
                 return made
             case dict():

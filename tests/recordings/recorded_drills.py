@@ -302,19 +302,19 @@ RECIPES: dict[str, Recipe] = {
         "saga", f"orders:{CRASH}", exactly_once=["payment-requests", "shipping-requests", "replies"]
     ),
     # Baseline runs that fail
-    "baseline-exits-at-start": service(EXITS, "calm"),
-    "baseline-no-results": service("billing file", "calm"),
-    "baseline-results-differ": shop("full-queue", "calm", seed=MORE_THAN_A_QUEUE),
-    "baseline-buffer-reused": service([*PAYMENTS, "reuses-a-buffer"], "calm"),
-    "baseline-three-threads": service([*PAYMENTS, "charges-in-each-thread"], "calm", **ONCE),
+    "baseline-exits-at-start": service(EXITS, "baseline"),
+    "baseline-no-results": service("billing file", "baseline"),
+    "baseline-results-differ": shop("full-queue", "baseline", seed=MORE_THAN_A_QUEUE),
+    "baseline-buffer-reused": service([*PAYMENTS, "reuses-a-buffer"], "baseline"),
+    "baseline-three-threads": service([*PAYMENTS, "charges-in-each-thread"], "baseline", **ONCE),
     "baseline-skips-polls": service(
-        [*PAYMENTS, "skips-while-reloading"], "calm", seed=WITH_A_RELOAD
+        [*PAYMENTS, "skips-while-reloading"], "baseline", seed=WITH_A_RELOAD
     ),
-    "baseline-declines-at-random": service([*PAYMENTS, "declines-at-random"], "calm"),
-    "baseline-key-missing": mistake("key-missing", "calm"),
-    "baseline-audit-exits-at-start": beside_billing(EXITS, "calm"),
+    "baseline-declines-at-random": service([*PAYMENTS, "declines-at-random"], "baseline"),
+    "baseline-key-missing": mistake("key-missing", "baseline"),
+    "baseline-audit-exits-at-start": beside_billing(EXITS, "baseline"),
     "baseline-audit-exits-at-record": beside_billing(
-        [sys.executable, "-c", AUDIT, "last words"], "calm"
+        [sys.executable, "-c", AUDIT, "last words"], "baseline"
     ),
-    "baseline-audit-without-kafka": beside_billing(SLEEPS, "calm"),
+    "baseline-audit-without-kafka": beside_billing(SLEEPS, "baseline"),
 }

@@ -321,7 +321,7 @@ def test_a_buffer_that_is_reused_in_either_baseline_round_is_reported_as_a_loss_
 
     errors = replay(recording).baseline.errors
 
-    assert [(each.rule, each.count) for each in errors] == [("lost", 1), ("repeated", 1)]
+    assert [(each.rule, each.count) for each in errors] == [("lost", 1), ("duplicated", 1)]
 
 
 def test_another_outcome_in_an_earlier_service_does_not_count_as_a_duplicate_there():
@@ -419,7 +419,9 @@ def test_exactly_once_can_be_checked_for_either_of_two_services_that_write_one_t
 
 
 def test_an_accepted_failure_does_not_blind_the_self_test():
-    entry = Accepted(reason="known", harm="repeated", id="harm-after:calm", cells=["idle+sigkill"])
+    entry = Accepted(
+        reason="known", harm="duplicated", id="harm-after:calm", scenarios=["idle+sigkill"]
+    )
     assert not baseline_of("transactions", accepted=[entry]).errors
 
 

@@ -11,13 +11,11 @@ import pytest
 from kbroker.drills.accepting.tables import REASON, read_accepted
 from kbroker.drills.faults.events import Fetched
 from kbroker.drills.options.services import UNNAMED
-from kbroker.drills.report_types import Accepted
 
-from .encoding import encode
 from .recorded_drills import CRASH, RECIPES
 from .replay import FOLDER, SUFFIX, load, names, replay, report_of
 
-DUPLICATES = "note repeated: allowed-repeat"  # which at-least-once delivery allows
+DUPLICATES = "note duplicated: allowed-repeat"  # which at-least-once delivery allows
 SET_ASIDE = "note set-aside: gives-up"
 NOT_IDEMPOTENT = "note risky-setting"  # of the producer that writes to the topic `retries`
 
@@ -27,22 +25,22 @@ NOT_IDEMPOTENT = "note risky-setting"  # of the producer that writes to the topi
 VERDICTS = {
     # The examples
     "example": {
-        "calm": ["warning commit-before-output"],  # the checker sees the risk without a crash
+        "baseline": ["warning commit-before-output"],  # the checker sees the risk without a crash
         "write+lost-response": [],
         "commit+sigkill": ["error lost: commit-before-work:output"],
     },
     # The crash hits orders, which may repeat its events. payments must not charge them twice.
     "example-system": {
         f"orders:{CRASH}": [
-            "error repeated in payments: handles-repeated-record:placed",
-            "note repeated in orders: allowed-repeat",
-            "note repeated in payments: allowed-repeat",
+            "error duplicated in payments: handles-repeated-record:placed",
+            "note duplicated in orders: allowed-repeat",
+            "note duplicated in payments: allowed-repeat",
         ]
     },
     "example-system-fixed": {
         f"orders:{CRASH}": [
-            "note repeated in orders: allowed-repeat",
-            "note repeated in payments: allowed-repeat",
+            "note duplicated in orders: allowed-repeat",
+            "note duplicated in payments: allowed-repeat",
         ]
     },
     # Correct services on librdkafka
@@ -90,12 +88,12 @@ VERDICTS = {
     "wallet": {CRASH: ["error wrong: counted-again"]},
     "reads-uncommitted": {
         "idle+aborted-input": [
-            "error repeated: aborted-records-read",
+            "error duplicated: aborted-records-read",
             "warning aborted-records-read",
         ]
     },
     "commit-first-without-ids": {"commit+sigkill": ["error lost: commit-before-work:result"]},
-    "no-commit": {"fetch+short": [], "idle+sigterm": ["error repeated: rereads-without-commits"]},
+    "no-commit": {"fetch+short": [], "idle+sigterm": ["error duplicated: rereads-without-commits"]},
     # A team may prefer a service that stops at a bad record to one that skips it.
     "exits-at-bad-record": {
         "idle+tombstone": ["warning stuck: bad-record-exits:tombstone"],
@@ -104,7 +102,7 @@ VERDICTS = {
     "two-groups": {
         "commit@audit+eviction": [],
         # Disputable: the mistake could be named, since the record came again after a failed commit.
-        "commit@billing+eviction": ["error repeated: harm-after:eviction"],
+        "commit@billing+eviction": ["error duplicated: harm-after:eviction"],
     },
     "latest-after-retention": {
         "idle+retention": ["error lost: latest-after-out-of-range", "error reset-skips-records"]
@@ -137,7 +135,7 @@ VERDICTS = {
     "quiet-topic-late-commit": {"idle+quiet-topic": ["warning uncommitted: waits-for-quiet-topic"]},
     "counts-in-memory": {"commit.3+sigkill": ["error wrong: harm-after:sigkill"]},
     # The invariant allows another outcome, but not the same charge under another pod's name.
-    "pod-name-with-invariant": {CRASH: ["error repeated: redelivery:output"]},
+    "pod-name-with-invariant": {CRASH: ["error duplicated: redelivery:output"]},
     "retry-topic-reorders": {
         "db.1+reset": ["error reordered: retry-topic:retries", NOT_IDEMPOTENT]
     },
@@ -155,20 +153,23 @@ VERDICTS = {
     "evicted-in-backlog": {
         "idle+unreadable+backlog": [
             "error stuck: eviction-loop",
-            "error repeated: redelivery:output",
+            "error duplicated: redelivery:output",
             "warning eviction-loop",
         ]
     },
     "skips-seen-offsets": {"idle+recreated-input": ["error lost: harm-after:recreated-input"]},
     # Services on aiokafka
     "aiokafka-unfenced-owner": {
-        "write+second-instance": ["error repeated: aiokafka-does-not-fence-owner"]
+        "write+second-instance": ["error duplicated: aiokafka-does-not-fence-owner"]
     },
     "aiokafka-seeks-back": {
-        "write+second-instance": ["error repeated: harm-after:second-instance"]
+        "write+second-instance": ["error duplicated: harm-after:second-instance"]
     },
     # The catalogue of mistakes
-    "handler-not-idempotent": {"commit+refused": [], CRASH: ["error repeated: redelivery:result"]},
+    "handler-not-idempotent": {
+        "commit+refused": [],
+        CRASH: ["error duplicated: redelivery:result"],
+    },
     "dual-write": {
         "write+lost-response": [],
         "write+delayed+sigkill": ["error lost: skipped-as-done"],
@@ -179,7 +180,7 @@ VERDICTS = {
         "commit+eviction": ["error stuck: stands-still:consumer", "warning stalled-member"],
     },
     # At-least-once delivery allows duplicates, but these are avoidable.
-    "random-group-id": {"commit+sigterm": ["warning repeated: new-group-id:handles"]},
+    "random-group-id": {"commit+sigterm": ["warning duplicated: new-group-id:handles"]},
     "handler-error-swallowed": {
         "write+down": ["error lost: failed-write-skipped:commit", "warning write-abandoned"]
     },
@@ -190,7 +191,7 @@ VERDICTS = {
     "reads-aborted-records": {
         # Disputable: the checker's warning names the mistake, but the error does not.
         "commit@billing+eviction": [
-            "error repeated: harm-after:eviction",
+            "error duplicated: harm-after:eviction",
             "warning aborted-records-read",
         ],
         "commit@ledger+eviction": [],
@@ -202,7 +203,7 @@ VERDICTS = {
     "chain-fixed": {
         "orders:commit+eviction": [],
         "payments:bank.1+lost-response": [],
-        f"payments:{CRASH}": ["note repeated in payments: allowed-repeat"],
+        f"payments:{CRASH}": ["note duplicated in payments: allowed-repeat"],
     },
     "chain-skips-aborted": {
         "orders:write+rejection": ["error lost in orders: continues-after-abort"]
@@ -212,7 +213,9 @@ VERDICTS = {
     },
     # payments is right to retry a call whose response was lost.
     "chain-charges-twice": {
-        "payments:bank.1+lost-response": ["error repeated in bank: handles-repeated-call:payments"]
+        "payments:bank.1+lost-response": [
+            "error duplicated in bank: handles-repeated-call:payments"
+        ]
     },
     "fan-out-hangs": {"billing:commit+eviction": ["error stuck in billing: left-group"]},
     "join-in-memory": {"shipping:commit+sigkill": ["error lost in shipping: harm-after:sigkill"]},
@@ -227,26 +230,26 @@ VERDICTS = {
     # circle each service is upstream of the others, so none is excused.
     "saga-promises-in-circle": {
         f"orders:{CRASH}": [
-            "error repeated in orders: handles-repeated-record:replies",
-            "error repeated in payments: handles-repeated-record:payment-requests",
-            "error repeated in shipping: handles-repeated-record:shipping-requests",
+            "error duplicated in orders: handles-repeated-record:replies",
+            "error duplicated in payments: handles-repeated-record:payment-requests",
+            "error duplicated in shipping: handles-repeated-record:shipping-requests",
         ]
     },
     # Baseline runs that fail
-    "baseline-exits-at-start": {"calm": ["error command-failed"]},
-    "baseline-no-results": {"calm": ["error command-failed: commits-without-results"]},
-    "baseline-results-differ": {"calm": ["error lost: drops-records"]},
-    "baseline-buffer-reused": {"calm": ["error lost", "error repeated"]},
-    "baseline-three-threads": {"calm": ["error repeated"]},
-    "baseline-skips-polls": {"calm": ["error lost: drops-records"]},
-    "baseline-declines-at-random": {"calm": ["error command-failed: outcomes-vary"]},
-    "baseline-key-missing": {"calm": ["error reordered: no-key"]},
-    "baseline-audit-exits-at-start": {"calm": ["error command-failed in audit"]},
+    "baseline-exits-at-start": {"baseline": ["error command-failed"]},
+    "baseline-no-results": {"baseline": ["error command-failed: commits-without-results"]},
+    "baseline-results-differ": {"baseline": ["error lost: drops-records"]},
+    "baseline-buffer-reused": {"baseline": ["error lost", "error duplicated"]},
+    "baseline-three-threads": {"baseline": ["error duplicated"]},
+    "baseline-skips-polls": {"baseline": ["error lost: drops-records"]},
+    "baseline-declines-at-random": {"baseline": ["error command-failed: outcomes-vary"]},
+    "baseline-key-missing": {"baseline": ["error reordered: no-key"]},
+    "baseline-audit-exits-at-start": {"baseline": ["error command-failed in audit"]},
     # The checker only warns, since a group that never commits may start over on purpose.
     "baseline-audit-exits-at-record": {
-        "calm": ["error command-failed in audit", "warning restart-loop in audit"]
+        "baseline": ["error command-failed in audit", "warning restart-loop in audit"]
     },
-    "baseline-audit-without-kafka": {"calm": ["error command-failed in audit"]},
+    "baseline-audit-without-kafka": {"baseline": ["error command-failed in audit"]},
 }
 
 
@@ -265,7 +268,7 @@ def verdicts_of(name, **options):
     replayed = replay(load(name).with_options(**options))
     rounds = [(str(each.observed.scenario), described(each)) for each in replayed.verdicts]
     assert len(dict(rounds)) == len(rounds), "a scenario was played twice, so record it again"
-    return {"calm": described(replayed.baseline), **dict(rounds)}
+    return {"baseline": described(replayed.baseline), **dict(rounds)}
 
 
 def drill_in(report, name):
@@ -276,15 +279,9 @@ def test_each_recording_has_a_recipe_and_its_verdicts():
     assert names() == sorted(RECIPES) == sorted(VERDICTS)
 
 
-def test_a_new_recording_keeps_the_stored_names_of_renamed_classes_and_fields():
-    text = json.dumps(encode(load(names()[0])._asdict()))
-    found = re.findall(r'"(Played|played|Observations|observed)"', text)
-    assert set(found) == {"Played", "played"}
-
-
 @pytest.mark.parametrize("name", VERDICTS)
 def test_each_scenario_of_a_recording_gets_the_expected_verdict(name):
-    assert verdicts_of(name) == {"calm": []} | VERDICTS[name]
+    assert verdicts_of(name) == {"baseline": []} | VERDICTS[name]
 
 
 def texts_in(value):
@@ -308,8 +305,8 @@ def test_a_duplicate_after_a_crash_is_an_error_only_if_exactly_once_is_expected(
     assert (allowed.outcome, allowed.reason) == ("ok", "1 duplicate, as at-least-once allows")
     strict = verdicts_of("billing-crashes", expect="exactly-once")
     assert {scenario: found for scenario, found in strict.items() if found} == {
-        CRASH: ["error repeated: redelivery:output"],
-        "write+sigkill": ["error repeated: redelivery:output"],
+        CRASH: ["error duplicated: redelivery:output"],
+        "write+sigkill": ["error duplicated: redelivery:output"],
     }
 
 
@@ -317,7 +314,7 @@ def test_a_duplicate_after_a_crash_is_an_error_only_if_exactly_once_is_expected(
     ("name", "scenario", "verdict"),
     [
         ("handler-not-idempotent", CRASH, DUPLICATES),
-        ("no-commit", "idle+sigterm", "warning repeated: rereads-without-commits"),
+        ("no-commit", "idle+sigterm", "warning duplicated: rereads-without-commits"),
     ],
 )
 def test_under_at_least_once_a_duplicate_is_a_note_or_if_avoidable_a_warning(
@@ -386,20 +383,8 @@ def test_records_that_were_not_seen_to_reach_a_service_are_one_bug_of_no_service
     assert not report_of("call-without-link", accepted=[entry]).has_failed
 
 
-@pytest.mark.parametrize(("service", "outcome"), [("stock", "accepted"), ("orders", "failed")])
-def test_an_entry_from_when_such_a_loss_was_blamed_on_a_service_still_holds(service, outcome):
-    scenario = "stock:write+sigkill"
-    old = Accepted(
-        reason="r", harm="lost", service=service, id="harm-after:sigkill", cells=[scenario]
-    )
-    assert drill_in(report_of("call-without-link", accepted=[old]), scenario).outcome == outcome
-
-
-def test_a_failed_call_is_one_bug_with_or_without_a_stop_and_its_former_entry_still_holds():
+def test_a_failed_call_is_one_bug_with_or_without_a_stop():
     assert len(report_of("failed-insert").bugs) == 1
-    scenario = "db.2+reset+sigterm"
-    old = Accepted(reason="r", harm="lost", id="commit-unfinished-at-stop", cells=[scenario])
-    assert drill_in(report_of("failed-insert", accepted=[old]), scenario).outcome == "accepted"
 
 
 def test_evictions_in_a_backlog_come_first_and_blame_no_bad_record_even_without_the_checker():
@@ -407,7 +392,7 @@ def test_evictions_in_a_backlog_come_first_and_blame_no_bad_record_even_without_
     ((pages, start),) = recording.starts
     rounds = [each.with_service(replace(each.hit, findings=())) for each in start.rounds]
     report = replay(recording._replace(starts=[(pages, replace(start, rounds=rounds))])).report()
-    assert [each.harm for each in report.bugs] == ["stuck", "repeated"]
+    assert [each.harm for each in report.bugs] == ["stuck", "duplicated"]
     stuck = report.bugs[0].example.findings[0]
     assert (stuck.id, "evicted again and again" in stuck.message) == ("slow-batch", True)
     assert report.tolerated == []
@@ -423,7 +408,7 @@ def test_an_earlier_crash_does_not_excuse_the_duplicate_of_a_record_that_is_fetc
 
     (found,) = replay(recording).verdicts[-1].findings
 
-    assert (found.rule, found.level) == ("repeated", "warning")
+    assert (found.rule, found.level) == ("duplicated", "warning")
 
 
 def test_a_loss_says_how_long_the_drill_has_waited_and_which_option_waits_longer():
@@ -453,7 +438,7 @@ def test_a_service_that_waits_for_a_quiet_topic_is_told_which_one():
 def test_the_story_and_the_timeline_of_a_system_follow_a_record_through_its_services():
     (bug,) = report_of("example-system").bugs
     found = bug.example.findings[0]
-    assert (bug.harm, bug.scenarios) == ("repeated", [f"orders:{CRASH}"])
+    assert (bug.harm, bug.scenarios) == ("duplicated", [f"orders:{CRASH}"])
     assert (found.service, found.sources) == ("payments", ["payments:results"])
     assert {each.text.partition(": ")[0] for each in found.story if each.is_fault} == {"orders"}
     assert {"orders", "payments"} <= {each.text.partition(": ")[0] for each in found.story}

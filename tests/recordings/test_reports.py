@@ -133,7 +133,7 @@ def test_a_filter_passes_even_with_fail_on_warning_but_only_for_the_records_with
 
 def test_copies_in_the_baseline_run_are_a_warning_unless_exactly_once_is_expected():
     baseline = replay(load("baseline-three-threads").with_options(expect="at-least-once")).baseline
-    assert [(each.level, each.rule) for each in baseline.findings] == [("warning", "repeated")]
+    assert [(each.level, each.rule) for each in baseline.findings] == [("warning", "duplicated")]
 
 
 def test_a_baseline_run_lists_each_lost_result_once_although_the_other_round_duplicates_it():

@@ -2,5 +2,5 @@
 
 `tables.py` reads and writes the entries, and `matching.py` decides which findings they cover.
 `suggesting.py` proposes entries for new failures, and `rechecking.py` tells when one is fixed.
-`ids.py` has the ids that an entry can name, and `old_sentences.py` their older wording.
+`ids.py` has the ids that an entry can name.
 """

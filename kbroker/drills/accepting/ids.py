@@ -2,27 +2,47 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.parsers.allowances import RULE_NAMES
+from kbroker.drills.bug_keys import NO_FAULT
 from kbroker.drills.faults.definitions import FAULTS
 from kbroker.drills.faults.moments import Site
-from kbroker.drills.old_words import BASELINE
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
 from kbroker.harness.control.errors import InvalidArgument, unknown
-
-from .old_sentences import SENTENCES
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-_OF_TEXTS: Final = ("text-garbled", "text-unescaped", "text-merged", "retried-without-end")
 # Add the id of a new mistake or symptom here. A star stands for its variable part.
-OWN_IDS: Final = (
-    *SENTENCES,
-    *("acks-1", "missing-topic:*", "lost-on-the-way:*", "aborted-records-read"),
-    *_OF_TEXTS,
-)
+_MISTAKES: Final = """
+    aborted-records-delivered aborted-records-read accept-before-work:output
+    accept-before-work:result acks-0 acks-1 allowed-repeat bad-record-blocks:*
+    bad-record-exits:* bad-record-skips-others:* call-made-again:* commit-before-work:output
+    commit-before-work:result commit-outside-transaction commit-past-parallel-work
+    commit-unfinished-at-rebalance commit-unfinished-at-stop continues-after-abort counted-again
+    counts-repeated-call:* counts-repeated-record:* deliveries-used-up done-before-write
+    failed-call-acknowledged:* failed-call-committed:* failed-work-accepted failed-work-rejected
+    failed-write-done failed-write-done-at-exit failed-write-skipped:commit
+    failed-write-skipped:response fenced-producer-kept former-owner-not-fenced gives-up
+    handles-repeated-call:* handles-repeated-record:* key-in-parallel latest-after-out-of-range
+    latest-without-commits latest-without-offset lost-on-the-way:* missing-topic:*
+    new-group-id:counts new-group-id:handles new-group-id:skips no-commit-at-stop
+    no-fetch-after-offset-fetch no-key no-shared-group offsets-ignored:beginning
+    offsets-ignored:end partition-left-out partition-not-by-key redelivery:output
+    redelivery:result rereads-without-commits response-before-work:output
+    response-before-work:result retried-without-end retry-topic:* share-group-redelivery
+    share-group-unordered skipped-as-done slow-batch slow-call-made-again text-garbled
+    text-merged text-unescaped unusual-outcome:* waits-for-marker waits-for-quiet-topic
+    waits-for-quiet-topic-at-start waits-for-silent-bootstrap waits-for-silent-node
+    write-retried-late write-sent-again
+"""
+_SYMPTOMS: Final = """
+    exits-after:* exits-before:* harm-after:* harm-before:* keeps-exiting:* keeps-setting-aside
+    left-group stands-still:* stands-still-before:*
+"""
+OWN_IDS: Final = (*_MISTAKES.split(), *_SYMPTOMS.split())
 _LIBRARY_IDS: Final = frozenset(each.id for each in KNOWN_BUGS if each.id)
 # A mistake may have the name of the checker's rule that finds it too.
 _IDS: Final = tuple(dict.fromkeys((*OWN_IDS, *sorted(_LIBRARY_IDS), *RULE_NAMES)))
@@ -30,6 +50,11 @@ _IDS: Final = tuple(dict.fromkeys((*OWN_IDS, *sorted(_LIBRARY_IDS), *RULE_NAMES)
 _OF_LINKS: Final = ("call-made-again", "failed-call-")
 _OF_BAD_RECORDS: Final = ("bad-record-",)
 _OF_FAULTS: Final = ("exits-", "harm-", "stands-still")
+
+
+def is_mistake(bug_id: str) -> bool:
+    """Return True for the id of a mistake or a library's bug, and False for a symptom's or none."""
+    return bool(bug_id) and re.sub(":.*", ":*", bug_id) not in _SYMPTOMS.split()
 
 
 def check_id(bug_id: str, links: Collection[str]) -> None:
@@ -48,7 +73,7 @@ def check_id(bug_id: str, links: Collection[str]) -> None:
         kind, names = "bad record", [name for name, each in FAULTS.items() if each.bad_record]
     elif stem.startswith(_OF_FAULTS):
         faults = (f"fault-at-{each}" for each in (*Site, *links))
-        kind, names = "fault", [*FAULTS, *faults, BASELINE, "cluster", "consumer", "producer"]
+        kind, names = "fault", [*FAULTS, *faults, NO_FAULT, "cluster", "consumer", "producer"]
     else:
         return
     for each in (each for each in part.split("+") if each not in names):

@@ -1,10 +1,10 @@
 """Decides which findings are known failures that `[[accept]]` entries cover. It does no I/O.
 
 An entry covers a finding if its `harm` (the finding's rule), service and topics fit, and it names
-the finding's bug: by an id or, in older files, by a cause or a symptom. Such an entry holds in any
-scenario. An entry that names no bug holds only in its own scenarios, also with further or stronger
-faults. If an entry or its scenario names no service, or no group, producer or topic after `@`, then
-any fits. The key `also`, which reports no longer print, has further ids and rules of the checker.
+the finding's bug by an id. Such an entry holds in any scenario. An entry that names no bug holds
+only in its own scenarios, also with further or stronger faults. If an entry or its scenario names
+no service, or no group, producer or topic after `@`, then any fits. The key `also` has further ids
+and rules of the checker.
 """
 
 from __future__ import annotations
@@ -21,7 +21,6 @@ from kbroker.drills.faults.names import parse_scenario
 from kbroker.drills.report_types import Accepted, Diagnosis
 from kbroker.drills.wording import OWN_HARMS
 
-from .old_sentences import former_text
 from .tables import HARMS, REASON
 
 if TYPE_CHECKING:
@@ -66,17 +65,15 @@ def divided_by_cause(
     step = -(-len(results) // EXPLAINED_MAX)
     singles = [(each, explain([each])) for each in results[::step]]
 
-    def with_causes(finding: DrillFinding, of: Sequence[T]) -> DrillFinding:
+    def with_diagnoses(finding: DrillFinding, of: Sequence[T]) -> DrillFinding:
         others = (found for each, alone in singles if each in of for found in alone.diagnoses)
-        diagnoses = list(dict.fromkeys([*finding.diagnoses, *others]))
-        causes = list(dict.fromkeys(each.cause for each in diagnoses))
-        return replace(finding, causes=causes, diagnoses=diagnoses)
+        return replace(finding, diagnoses=list(dict.fromkeys([*finding.diagnoses, *others])))
 
     new = [each for each, alone in singles if not is_accepted(alone)]
     if len(new) in (0, len(singles)):
-        return [with_causes(whole, results)]
+        return [with_diagnoses(whole, results)]
     old = [each for each, _ in singles if each not in new]
-    return [with_causes(explain(each), each) for each in (new, old)]
+    return [with_diagnoses(explain(each), each) for each in (new, old)]
 
 
 def entries_for(
@@ -87,25 +84,21 @@ def entries_for(
 ) -> list[Accepted]:
     """Return new `[[accept]]` entries that would cover a finding, or [] if it cannot be accepted.
 
-    `history` has the scenarios that must run in order for the failure to show. Each entry names the
-    bug by its id, and also by the older key `cause` or `symptom`.
+    `history` has the scenarios that must run in order for the failure to show.
     """
     if finding.rule not in HARMS:
         return []
+    # The last scenario of a history only reveals earlier damage, so its fault is no symptom.
+    symptom = (own_symptom if history else symptom_of)(observed, finding)
 
     def entry_for(diagnosis: Diagnosis) -> Accepted:
-        # The last scenario of a history only reveals earlier damage, so its fault is no symptom.
-        name = own_symptom if history and not diagnosis.cause else symptom_of
-        symptom = name(observed, finding)
         return Accepted(
             reason=REASON,
             harm=finding.rule,
             service=finding.service,
             id=diagnosis.id or symptom,
-            cause=diagnosis.cause,
-            symptom="" if diagnosis.cause else former_text(symptom),
             where=places_of(finding),
-            cells=[",".join(map(str, history or [observed.scenario]))],
+            scenarios=[",".join(map(str, history or [observed.scenario]))],
         )
 
     diagnoses = _diagnoses_of(finding)
@@ -118,7 +111,7 @@ def is_named(entry: Accepted) -> bool:
 
     A rule of the checker counts as naming a bug.
     """
-    return bool(entry.id or entry.cause or entry.symptom) or entry.harm not in OWN_HARMS
+    return bool(entry.id) or entry.harm not in OWN_HARMS
 
 
 def is_round_of(name: str, observed: Observations) -> bool:
@@ -188,7 +181,7 @@ def _covering(
     alike = {
         number: each
         for number, each in enumerate(entries, 1)
-        if each.service in ("", finding.service, diagnosis.service)
+        if each.service in ("", finding.service)
         if _is_of_bug(each, observed, finding, diagnosis)
     }
     places, numbers = places_of(finding), set()
@@ -203,21 +196,13 @@ def _covering(
 def _is_of_bug(
     entry: Accepted, observed: Observations, finding: DrillFinding, diagnosis: Diagnosis
 ) -> bool:
-    """Return True if an `[[accept]]` entry matches a finding by cause, symptom or else scenario."""
+    """Return True if an `[[accept]]` entry matches a finding by its id, or else by scenario."""
     if entry.harm != finding.rule:
         return finding.rule in entry.also  # a rule of the checker
     if entry.id:
-        ids = {entry.id, *entry.also}
-        # If the diagnosis has become more precise, its `cause` is that of the former mistake.
-        if diagnosis.id in ids or diagnosis.cause in map(former_text, ids):
-            return True
-        is_diagnosed = diagnosis.id and diagnosis.cause
-        return not (is_diagnosed or ids.isdisjoint(_symptoms(observed, finding)))
-    if entry.cause != diagnosis.cause:
-        return False
-    if entry.symptom:
-        return entry.symptom in map(former_text, _symptoms(observed, finding))
-    return is_named(entry) or _has_fault(entry, observed)
+        ids = [diagnosis.id] if diagnosis.id else _symptoms(observed, finding)
+        return not {entry.id, *entry.also}.isdisjoint(ids)
+    return not diagnosis.id and (is_named(entry) or _has_fault(entry, observed))
 
 
 def _symptoms(observed: Observations, finding: DrillFinding) -> Iterator[str]:

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.drills.old_words import printed
 from kbroker.drills.wording import names_text
 
+from .ids import is_mistake
 from .matching import has_scenario_of, is_named
-from .old_sentences import former_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -29,23 +28,17 @@ def near_misses(entries: Sequence[Accepted], needed: Accepted) -> Iterator[str]:
 def _difference(entry: Accepted, needed: Accepted) -> str:
     """Say how an `[[accept]]` entry differs from `needed`, or "" if it is about another failure."""
     is_in_scenario = has_scenario_of(entry, needed)
-    is_same = (entry.cause, entry.symptom) == (needed.cause, needed.symptom)
-    if entry.id:
-        is_same = entry.id == needed.id or former_text(entry.id) in (needed.cause, needed.symptom)
+    is_same = entry.id == needed.id
     if entry.harm != needed.harm:
         is_meant = is_same and is_in_scenario and bool(needed.id)
-        return (
-            f"its harm is {printed(entry.harm)}, and this one is {printed(needed.harm)}"
-            if is_meant
-            else ""
-        )
+        return f"its harm is {entry.harm}, and this one is {needed.harm}" if is_meant else ""
     if entry.service not in ("", needed.service):
         blamed = (
             f"this failure is in {needed.service}" if needed.service else "this failure has none"
         )
         is_meant = is_in_scenario or (is_same and is_named(entry))
         return f"its service is {entry.service}, and {blamed}" if is_meant else ""
-    if not is_same and (is_named(entry) or needed.cause):
+    if not is_same and (is_named(entry) or is_mistake(needed.id)):
         right = f"the id {needed.id}" if needed.id else "no id"
         return (
             f"it has this harm and scenario, but this failure has {right}" if is_in_scenario else ""

@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills import wording
-from kbroker.drills.old_words import printed
 
 from .matching import entries_covering, entries_for, is_named
 from .near_misses import near_misses
@@ -99,10 +98,8 @@ def remarks_on(
         yield from near_misses(options.accepted, entry)
     for entry in doubts:
         if all(each.harm != entry.harm for each in entries):
-            yield (
-                f"A round of {entry.scenarios[0]} also showed {printed(entry.harm)}, which a run "
-                "may confirm."
-            )
+            scenario = entry.scenarios[0]
+            yield f"A round of {scenario} also showed {entry.harm}, which a run may confirm."
 
 
 def merged(entries: Iterable[Accepted]) -> list[Accepted]:
@@ -115,7 +112,7 @@ def merged(entries: Iterable[Accepted]) -> list[Accepted]:
     for each in entries:
         first = found.setdefault(key := (each.harm, each.service, each.id), each)
         scenarios = first.scenarios if is_named(each) else _union(first.scenarios, each.scenarios)
-        found[key] = replace(first, cells=scenarios, where=_union(first.where, each.where))
+        found[key] = replace(first, scenarios=scenarios, where=_union(first.where, each.where))
     return list(found.values())
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import fields
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from kbroker.common.text import suggestion
@@ -17,7 +17,7 @@ from kbroker.config.parsers.allowances import RULE_NAMES
 from kbroker.drills.catalogue import drill_named
 from kbroker.drills.faults.names import parse_scenario, why_misspelled, why_unknown_service
 from kbroker.drills.faults.scenarios import why_illegal
-from kbroker.drills.old_words import harm_named, printed, with_new_keys
+from kbroker.drills.old_words import new_word
 from kbroker.drills.report_types import Accepted
 from kbroker.drills.wording import OWN_HARMS
 from kbroker.harness.control.errors import InvalidArgument, unknown
@@ -33,18 +33,7 @@ TABLES: Final = ("accept", "keep")
 # Not `command-failed`: such a round has no results, so accepting it would hide every harm.
 HARMS: Final = (*OWN_HARMS, *RULE_NAMES)
 REASON: Final = "TODO: say why this is accepted"
-_ACCEPT_KEYS: Final = (
-    "reason",
-    "harm",
-    "service",
-    "id",
-    "also",
-    "cause",
-    "symptom",
-    "where",
-    "scenarios",
-    "frequency",
-)
+_ACCEPT_KEYS: Final = tuple(each.name for each in fields(Accepted))
 _KEEP_KEYS: Final = ("scenarios", "reason")
 _FREQUENCY: Final = re.compile(r"([1-9][0-9]{0,5}) of ([1-9][0-9]{0,5})")
 
@@ -55,25 +44,23 @@ def read_accepted(
     """Convert the `[[accept]]` tables to entries. Raises InvalidArgument if one is not valid."""
 
     def read(table: Mapping[str, object]) -> Accepted:
-        reason, harm = _text(table, "reason"), harm_named(_text(table, "harm"))
+        reason, harm = _text(table, "reason"), new_word(_text(table, "harm"))
         if REASON in reason:
             raise InvalidArgument(f'Replace "{REASON}" with your reason, such as a ticket.')
         if harm not in HARMS:
-            raise unknown("harm", harm, [printed(each) for each in HARMS])
+            raise unknown("harm", harm, HARMS)
         service = _text(table, "service") if "service" in table else ""
         if service and not services:
             raise InvalidArgument("The key service needs [services]. Leave it out.")
         if service and service not in services:
             raise unknown("service", service, services)
-        names = {key: _text(table, key) for key in ("id", "cause", "symptom") if key in table}
-        if names and harm not in OWN_HARMS:
-            raise InvalidArgument(f"{harm} is a cause itself. Leave out the key {min(names)}.")
-        if len(names) > 1:
-            raise InvalidArgument(f"Give {' and '.join(names)} an entry each.")
+        bug_id = _text(table, "id") if "id" in table else ""
+        if bug_id and harm not in OWN_HARMS:
+            raise InvalidArgument(f"{harm} is a cause itself. Leave out the key id.")
         also = _texts(table, "also") if "also" in table else []
-        if also and "id" not in names:
+        if also and not bug_id:
             raise InvalidArgument("The key also needs the key id.")
-        for each in [names["id"], *also] if "id" in names else []:
+        for each in [bug_id, *also] if bug_id else []:
             check_id(each, links)
         frequency = _text(table, "frequency") if "frequency" in table else ""
         if frequency and counts_in(frequency) is None:
@@ -82,12 +69,10 @@ def read_accepted(
             reason=reason,
             harm=harm,
             service=service,
-            id=names.get("id", ""),
+            id=bug_id,
             also=also,
-            cause=names.get("cause", ""),
-            symptom=names.get("symptom", ""),
             where=_texts(table, "where") if "where" in table else [],
-            cells=_scenarios(table, links, services),
+            scenarios=_scenarios(table, links, services),
             frequency=frequency,
         )
 
@@ -108,11 +93,7 @@ def read_kept(tables: object, links: Collection[str], services: Collection[str] 
 
 def accept_text(entries: Iterable[Accepted]) -> str:
     """Return the `[[accept]]` TOML for these entries, to be appended to an options file."""
-    shown = (replace(each, cause="", symptom="") if each.id else each for each in entries)
-    tables = (
-        {key: getattr(each, key) for key in _ACCEPT_KEYS} | {"harm": printed(each.harm)}
-        for each in shown
-    )
+    tables = ({key: getattr(each, key) for key in _ACCEPT_KEYS} for each in entries)
     return "".join(_table_text("accept", each) for each in tables)
 
 
@@ -134,9 +115,8 @@ def _read_each(
     if not isinstance(tables, list | tuple) or not all(isinstance(e, Mapping) for e in tables):
         raise InvalidArgument(f"{name} must be a list of tables with the keys {', '.join(keys)}.")
     found = []
-    for number, given in enumerate(tables, 1):
+    for number, table in enumerate(tables, 1):
         try:
-            table = with_new_keys(given)
             for key in (str(each) for each in table if each not in keys):
                 raise InvalidArgument(f"Unknown key {key[:200]!r}.{suggestion(key, keys)}")
             found.append(read(table))

@@ -28,6 +28,7 @@ class Violation(NamedTuple):
 
     failure: str  # a clause, such as "exited with status 1"
     lines: Sequence[str]  # the command's output
+    status: int | None = None  # of its exit
 
 
 class Waited(NamedTuple):
@@ -61,6 +62,7 @@ class ServiceRound:
     shares_no_group: bool = False  # two instances have read the input without a group
 
     exit: str | None = None  # how it last ended by itself, as a clause
+    exit_status: int | None = None  # of that exit; negative for a signal
     stopping: Stopping | None = None
     output: str = ""  # the end of what it has printed
 

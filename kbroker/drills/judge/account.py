@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.drills.old_words import DUPLICATED
 from kbroker.drills.round_verdicts import BROKEN, HELD
 from kbroker.drills.wording import NO_ACTION
 
@@ -70,7 +69,7 @@ _UNREPORTED: Final = (Exemption.INVARIANT, Exemption.FEED, BAD_RECORD, OTHER_VAL
 # By the harm that breaks them. A wrong result can break any promise.
 PROMISES: Final[dict[str, PromiseName]] = {
     **dict.fromkeys(("lost", "stuck"), "at-least-once"),
-    DUPLICATED: "exactly-once",
+    "duplicated": "exactly-once",
     "reordered": "ordered",
 }
 

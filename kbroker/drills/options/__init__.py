@@ -212,6 +212,7 @@ class Options:
     kept: Sequence[str] = ()
     accepted: Sequence[Accepted] = ()
     on_long_work: Callable[[str], None] = lambda _: None  # gets a sentence on what is going on
+    on_suspicion: Callable[[str], None] = lambda _: None  # gets one on a suspected bug
 
     @property
     def services(self) -> list[ServiceOptions]:

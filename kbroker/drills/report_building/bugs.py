@@ -97,7 +97,7 @@ def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) ->
         scenarios = [
             replace(e, result="accepted") if e.name in accepted else e for e in drill.scenarios
         ]
-        drill = replace(drill, cells=scenarios)
+        drill = replace(drill, scenarios=scenarios)
         if drill.outcome == "accepted":
             return replace(drill, reason=reason_of(drill))
         if drill.result != "failed":

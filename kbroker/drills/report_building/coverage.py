@@ -88,7 +88,7 @@ def essential_results(
         )
         result = EssentialResult(
             name=each.name,
-            cells=[str(scenario) for scenario in each.scenarios],
+            scenarios=[str(scenario) for scenario in each.scenarios],
             state=state,
             reason=(interrupted or reason) if state == "untried" else reason,
             is_kept=each.is_kept,
@@ -114,10 +114,10 @@ def part_results(scenarios: Sequence[Scenario], tried: Collection[Scenario]) -> 
         done = [each for each in planned if each in tried]
         result = PartResult(
             name="library" if is_absorbed else "application",
-            troubles=faults_in(planned, is_absorbed),
-            troubles_tried=faults_in(done, is_absorbed),
-            cells=len(planned),
-            cells_tried=len(done),
+            faults=faults_in(planned, is_absorbed),
+            faults_tried=faults_in(done, is_absorbed),
+            scenarios=len(planned),
+            scenarios_tried=len(done),
         )
         found.append(result)
     return found

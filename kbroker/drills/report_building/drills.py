@@ -16,7 +16,6 @@ from kbroker.drills.judge.compare.outputs import LINES, is_of_lines
 from kbroker.drills.judge.compare.varying import field_text
 from kbroker.drills.judge.explain.story import after_rounds
 from kbroker.drills.judge.grade.levels import failing_warnings, new_warnings
-from kbroker.drills.old_words import DUPLICATED
 from kbroker.drills.own_findings import clause_of, worst_first
 from kbroker.drills.report_types import DrillResult, ScenarioResult
 from kbroker.drills.wording import FAULTS_MAX, mistake_of, names_text
@@ -89,7 +88,7 @@ def drill_result(
         for each in drill.scenarios
     ]
     result = replace(
-        result, cells=scenarios, is_essential=any(each.is_essential for each in scenarios)
+        result, scenarios=scenarios, is_essential=any(each.is_essential for each in scenarios)
     )
     if not found:
         return replace(result, reason=planned.reason or interrupted or UNTRIED)
@@ -129,10 +128,10 @@ def _result(
         name=drill.name,
         result="not reached",
         reason="",
-        trouble=drill.fault,
+        fault=drill.fault,
         questions=list(drill.questions),
         findings=[],
-        troubles=[],
+        faults=[],
         unchecked=list(
             dict.fromkeys(t for each in verdicts for t in each.observed.transcript.unchecked)
         ),
@@ -158,7 +157,7 @@ def _result(
         result="failed" if outcome == "failed" else "ok" if is_proved else "not reached",
         reason=_reason(worst, ranked, known),
         findings=sorted(findings, key=worst_first),
-        troubles=list(dict.fromkeys(observed.transcript.faults))[:FAULTS_MAX],
+        faults=list(dict.fromkeys(observed.transcript.faults))[:FAULTS_MAX],
         records_per_second=observed.transcript.records_per_second if outcome != "failed" else None,
         output=worst.output,
         timeline=list(observed.transcript.timeline),
@@ -179,15 +178,13 @@ def _result(
                 for each in result.findings
             ],
             repeat=history_command(options, [str(each) for each in worst.history]),
-            trouble=f"{observed.scenario.sentence} {_need_of_history(worst)}"
+            fault=f"{observed.scenario.sentence} {_need_of_history(worst)}"
             + _in_production(observed.scenario),
         )
     if outcome in ("failed", "warning") and drill.scenarios:
         # A failure may have been reduced to fewer faults than the drill has.
         result = replace(result, repeat=repeat_command(options, str(observed.scenario)))
-        return replace(
-            result, trouble=observed.scenario.sentence + _in_production(observed.scenario)
-        )
+        return replace(result, fault=observed.scenario.sentence + _in_production(observed.scenario))
     return result
 
 
@@ -240,7 +237,7 @@ def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFi
     if worst.observed.unreached is not None:
         return worst.observed.unreached
     findings = [finding for each in verdicts for finding in each.findings]
-    duplicated = sum(each.count for each in findings if each.rule == DUPLICATED)
+    duplicated = sum(each.count for each in findings if each.rule == "duplicated")
     set_aside = sum(each.count for each in findings if each.rule == "set-aside")
     is_system = worst.observed.is_system
     why_allowed = "where they are allowed" if is_system else "as at-least-once allows"

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.drills.faults.fault import Does, Exemption
-from kbroker.drills.old_words import DUPLICATED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -29,7 +28,7 @@ def _harms_in(verdict: Verdict) -> Iterator[str]:
     rules = {each.rule for each in verdict.findings if each.level == "warning"}
     rules -= {each.rule for each in verdict.suspected}  # these are warnings for another reason
     if (
-        DUPLICATED in rules
+        "duplicated" in rules
         and scenario.does(Does.STOP_GRACEFULLY)
         and not scenario.exempts(Exemption.DUPLICATES)
     ):

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
-from kbroker.drills.old_words import BASELINE, printed
+from kbroker.drills.catalogue import BASELINE
 from kbroker.drills.wording import names_text, of_service, one_line, subject_of
 
 if TYPE_CHECKING:
@@ -26,7 +25,7 @@ def scenarios_tried(report: DrillReport) -> int:
     """Count the scenarios that have passed or failed. Each drill of a test suite is one."""
     names: set[str] = set()
     for drill in report.drills:
-        if drill.name != BASELINE and drill.result != "not reached":
+        if drill.name != BASELINE.name and drill.result != "not reached":
             scenarios = [each.name for each in drill.scenarios if each.result in _TRIED]
             names.update(scenarios or [drill.name])
     return len(names)
@@ -34,7 +33,7 @@ def scenarios_tried(report: DrillReport) -> int:
 
 def is_unplanned(drill: DrillResult) -> bool:
     """Return True if a drill has no scenarios, as the baseline run showed that it cannot apply."""
-    return drill.result == "not reached" and not drill.scenarios and drill.name != BASELINE
+    return drill.result == "not reached" and not drill.scenarios and drill.name != BASELINE.name
 
 
 def services_without_own(report: DrillReport) -> list[str]:
@@ -118,15 +117,9 @@ def essential_text(fault: EssentialResult) -> str:
 
 
 def accepted_title(entry: AcceptedResult) -> str:
-    """Return the name of an `[[accept]]` entry as people read it."""
-    return accepted_name(replace(entry, harm=printed(entry.harm)))
-
-
-def accepted_name(entry: AcceptedResult) -> str:
-    """Return an `[[accept]]` entry's name: its rule, and its id, cause, symptom or scenarios."""
+    """Return an `[[accept]]` entry's name: its rule, and its id or else its scenarios."""
     where = f" in {names_text(entry.where)}" if entry.where else ""
-    name = entry.id or entry.cause or entry.symptom
-    cause = f": {name}" if name else f", after {names_text(entry.scenarios)}"
+    cause = f": {entry.id}" if entry.id else f", after {names_text(entry.scenarios)}"
     return of_service(entry.service, one_line(f"{entry.harm}{where}{cause}"))
 
 

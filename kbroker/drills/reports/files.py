@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import json
-from dataclasses import asdict
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.markup import element, junit_document
 from kbroker.drills import wording
+from kbroker.drills.old_words import old_word, translated, with_old_keys
 
 from . import text
-from .coverage import accepted_name, accepted_state_text, coverage, essential_text
+from .coverage import accepted_state_text, accepted_title, coverage, essential_text
 
 if TYPE_CHECKING:
     from xml.etree.ElementTree import Element
@@ -28,16 +29,22 @@ def json_text(report: DrillReport) -> str:
         "bugs": [],  # only to put them first
         "summary": wording.conclusion(report),
         "coverage": coverage(report),
-        **asdict(report),
+        **_json_of(report),
     }
     document["bugs"] = [
         {"title": wording.bug_title(report, number), "service": wording.service_to_blame(each)}
-        | asdict(each)
+        | _json_of(each)
         for number, each in enumerate(report.bugs, 1)
     ]
-    document["drills"] = [asdict(each) | {"is_untried": each.is_untried} for each in report.drills]
+    document["drills"] = [
+        _json_of(each) | {"is_untried": each.is_untried} for each in report.drills
+    ]
     # Only ASCII, since the undecodable bytes of a command line cannot be written as UTF-8.
     return json.dumps(document, indent=2) + "\n"
+
+
+def _json_of(part: object) -> dict[str, object]:
+    return dict(with_old_keys(translated(part, old_word)))
 
 
 def junit_text(report: DrillReport) -> str:
@@ -69,7 +76,8 @@ def _undone_case(kind: str, name: str, state: str, reason: str) -> Element:
 
 
 def _accepted_case(entry: AcceptedResult) -> Element:
-    case = element("testcase", classname=f"{SUITE} accepted", name=accepted_name(entry), time="0")
+    name = accepted_title(replace(entry, harm=old_word(entry.harm)))
+    case = element("testcase", classname=f"{SUITE} accepted", name=name, time="0")
     state = f"{accepted_state_text(entry)} Reason: {wording.one_line(entry.reason)}"
     if entry.state == "no longer fails":
         case.append(element("system-out", state))
@@ -79,12 +87,14 @@ def _accepted_case(entry: AcceptedResult) -> Element:
 
 
 def _test_case(drill: DrillResult) -> Element:
-    case = element("testcase", classname=SUITE, name=drill.name, time=f"{drill.seconds:.3f}")
+    case = element(
+        "testcase", classname=SUITE, name=old_word(drill.name), time=f"{drill.seconds:.3f}"
+    )
     reason = wording.one_line(wording.reason_of(drill))
     lines = text.remark_lines([drill])
     lines += (f"Not checked: {each}" for each in wording.first_of(drill.unchecked, LIST_MAX))
     if drill.result == "failed":
-        rule = next((each.rule for each in wording.errors_in(drill)), "failed")
+        rule = next((old_word(each.rule) for each in wording.errors_in(drill)), "failed")
         case.append(element("failure", text.failure_text(drill), message=reason, type=rule))
         lines += wording.output_lines(drill, OUTPUT_LINES_MAX)
     elif drill.result == "not reached" or drill.outcome == "accepted":

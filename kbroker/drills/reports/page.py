@@ -10,7 +10,7 @@ from kbroker.common.markup import element
 from kbroker.common.text import printable, printable_lines
 from kbroker.drills import wording
 from kbroker.drills.bug_grouping import setup_problem
-from kbroker.drills.old_words import BASELINE, printed
+from kbroker.drills.catalogue import BASELINE
 from kbroker.drills.wording import first_of, one_line
 from kbroker.system import commands
 
@@ -145,7 +145,7 @@ def _index(bugs: Sequence[DrillBug], titles: Sequence[str]) -> Element | None:
 def _bug(bug: DrillBug, title: str, number: int, services: Sequence[ServiceResult]) -> Element:
     drill = bug.example
     errors = sorted(wording.errors_in(drill), key=lambda each: not (each.story or each.headline))
-    fault = element("small", f"{one_line(printed(drill.name))}: {one_line(drill.fault)}")
+    fault = element("small", f"{one_line(drill.name)}: {one_line(drill.fault)}")
     output = "\n".join(wording.output_lines(drill, OUTPUT_LINES_MAX))
     folded = element("details", element("summary", "The end of its output"), element("pre", output))
     if wording.needs_output(drill):
@@ -227,7 +227,7 @@ def _essential(report: DrillReport) -> Iterator[Element]:
 
 def _finding(finding: DrillFinding, drills: Sequence[str] = ()) -> Element:
     rule = element(
-        "code", wording.of_service(finding.service, one_line(printed(finding.rule))), class_="rule"
+        "code", wording.of_service(finding.service, one_line(finding.rule)), class_="rule"
     )
     badge = None if finding.level == "error" else _badge(finding.level)
     harm, seen = wording.harm_text(finding), ("Seen in", ", ".join(drills))
@@ -287,7 +287,7 @@ def _fold_of(drill: DrillResult, told: Collection[str]) -> str:
     """Return the name of the collapsed section for a drill's row, or "" if it stays visible."""
     if drill.result == "failed":
         return "" if drill.name in told else _SAME_CAUSE
-    if drill.outcome in ("warning", "accepted") or drill.name == BASELINE:
+    if drill.outcome in ("warning", "accepted") or drill.name == BASELINE.name:
         return ""
     return drill.outcome
 
@@ -297,7 +297,7 @@ def _rows(drills: Sequence[DrillResult], targets: Mapping[str, str]) -> Element:
 
 
 def _row(drill: DrillResult, targets: Mapping[str, str]) -> Element:
-    name, reason = one_line(printed(drill.name)), one_line(wording.reason_of(drill))
+    name, reason = one_line(drill.name), one_line(wording.reason_of(drill))
     fault = element("span", one_line(drill.fault), class_="muted")
     return element(
         "li",

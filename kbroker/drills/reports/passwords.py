@@ -42,7 +42,7 @@ _FOLDERS: Final = ("PWD", "OLDPWD")  # the shell's variables
 # These fields stay unchanged: tools read them, and they hold only kbroker's own words.
 _KEYWORDS: Final = (
     *("name", "result", "level", "rule", "kind", "questions", "untried"),
-    *("cells", "confirmed_in", "same_as", "state", "harm", "seen_in", "unlisted", "passed_in"),
+    *("scenarios", "confirmed_in", "same_as", "state", "harm", "seen_in", "unlisted", "passed_in"),
     *("to_accept", "to_keep", "repeat", "command", "service", "promised"),
 )
 _NAME: Final = (

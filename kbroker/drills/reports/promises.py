@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias, get_arg
 
 from kbroker.common.text import count_text
 from kbroker.drills.bug_grouping import harm_of, setup_problem
+from kbroker.drills.catalogue import BASELINE
 from kbroker.drills.judge.account import PROMISES
 from kbroker.drills.judge.baseline.harms import DROPS
 from kbroker.drills.judge.grade.levels import NO_RESULT
-from kbroker.drills.old_words import BASELINE, DUPLICATED
 from kbroker.drills.report_types import Harm, PromiseName
 from kbroker.drills.wording import OWN_RULES, bugs_text, errors_in, names_text
 
@@ -38,7 +38,7 @@ _NOUNS: Final[dict[Harm, str]] = {
     "lost": "lost records",
     "wrong": "wrong results",
     "stuck": "stuck records",
-    DUPLICATED: "duplicates",
+    "duplicated": "duplicates",
     "reordered": "reordered records",
 }
 
@@ -147,7 +147,7 @@ def _of_suite(report: DrillReport) -> list[PromiseLine]:
 def _of_runs(
     report: DrillReport, name: str, failed: Sequence[DrillResult], meaning: str
 ) -> PromiseLine:
-    if any(each.name == BASELINE for each in failed):
+    if any(each.name == BASELINE.name for each in failed):
         return _line(name, "BROKEN", " even when nothing goes wrong")
     if failed:
         return _line(name, "BROKEN", f" in {count_text(len(failed), 'scenario')}")

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from kbroker.common.text import count_text
 from kbroker.drills.bug_grouping import RULES
-from kbroker.drills.old_words import BASELINE, DUPLICATED, printed
+from kbroker.drills.catalogue import BASELINE
 from kbroker.drills.wording import OWN_RULES, errors_in, names_text
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ QUESTIONS: Final[dict[Question, tuple[str, str, str]]] = {
 # since an exit status does not say what went wrong.
 HARMS: Final[dict[str, tuple[Question, ...]]] = {
     **{each: ("loss",) for each in RULES["lost"] if each != "set-aside"},
-    **dict.fromkeys((*RULES[DUPLICATED], "aborted-records-read"), ("duplicates",)),
+    **dict.fromkeys((*RULES["duplicated"], "aborted-records-read"), ("duplicates",)),
     **dict.fromkeys(RULES["reordered"], ("order",)),
     **dict.fromkeys((*RULES["stuck"], "record-without-schema"), ("availability",)),
     **dict.fromkeys(("wrong", "foreign-commit", "commit-goes-back"), ("duplicates", "loss")),
@@ -41,7 +41,7 @@ HARMS: Final[dict[str, tuple[Question, ...]]] = {
 }
 # These rules show harm that was really done. They are no errors only if the options allow it.
 _ALLOWED: Final = {
-    DUPLICATED: "Duplicates, as allowed",
+    "duplicated": "Duplicates, as allowed",
     "stored-twice": "Duplicates, as allowed",
     "reordered": "Reorders, as allowed",
 }
@@ -64,7 +64,7 @@ def answers(report: DrillReport) -> list[Answer]:
 def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
     wording, good, bad = QUESTIONS[question]
     # A finding counts in any drill, but a pass counts only in a drill that asks the question.
-    asked = [each for each in drills if question in each.questions and each.name != BASELINE]
+    asked = [each for each in drills if question in each.questions and each.name != BASELINE.name]
     failed = [each.name for each in drills if shows_harm(each, question)]
     lossy = [each.name for each in drills if question == "loss" and _has_loss(each)]
     passed = [e for e in asked if e.outcome in ("ok", "warning") and e.name not in lossy]
@@ -110,7 +110,7 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
         _naming("Accepted in {}.", accepted),
         _naming("Happened in {}, where it is allowed.", [name for name, _ in allowed]),
         _naming("See {} below.", [rule for _, rule in warned]),
-        *(f"{_rate_text(rate)} in {printed(name)}." for name, rate in rates.items()),
+        *(f"{_rate_text(rate)} in {name}." for name, rate in rates.items()),
         f"{count_text(len(passed), 'drill')} passed." if passed else "",
         _naming("Not reached: {}.", missed),
         _naming("Untried: {}.", untried),
@@ -182,4 +182,4 @@ def _rates(drills: Sequence[DrillResult]) -> dict[str, float]:
 
 
 def _naming(sentence: str, names: Sequence[str]) -> str:
-    return sentence.format(names_text(list(dict.fromkeys(map(printed, names))))) if names else ""
+    return sentence.format(names_text(list(dict.fromkeys(names)))) if names else ""

@@ -10,8 +10,6 @@ from dataclasses import dataclass
 from itertools import accumulate, pairwise
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.old_words import FAULT
-
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
@@ -68,7 +66,7 @@ def is_blow(moment: Moment) -> bool:
     """Return True for a fault, a signal to the service, or a failed exit."""
     if moment.kind == "process":
         return moment.failure is not None or moment.text.startswith("SIG")
-    return moment.kind == FAULT
+    return moment.kind == "fault"
 
 
 def _turn(moments: Sequence[Moment]) -> int | None:

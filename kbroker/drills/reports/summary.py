@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.bug_grouping import setup_problem
-from kbroker.drills.old_words import BASELINE
+from kbroker.drills.catalogue import BASELINE
 from kbroker.drills.wording import names_text
 
 from .coverage import scenarios_tried
@@ -73,7 +73,7 @@ def _has_passed_baseline_alone(report: DrillReport) -> bool:
     """Return True if the baseline run has passed, and the options have chosen nothing else."""
     has_left_out = report.untried or report.shard or report.interrupted_by
     results = [(each.name, each.result) for each in report.drills]
-    return results == [(BASELINE, "ok")] and not (has_left_out or report.has_failed)
+    return results == [(BASELINE.name, "ok")] and not (has_left_out or report.has_failed)
 
 
 def _essentials_text(report: DrillReport) -> str:

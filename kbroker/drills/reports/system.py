@@ -11,8 +11,7 @@ from kbroker.common.markup import element
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.faults.names import split_service
-from kbroker.drills.old_words import DUPLICATED, printed
-from kbroker.drills.wording import INVARIANT, names_text, one_line
+from kbroker.drills.wording import INVARIANT, RESULT_HARMS, names_text, one_line
 
 from .layout import layout_of
 
@@ -34,7 +33,6 @@ LIST_MAX: Final = 50  # services in the text, and names of one kind for each
 LINE_CHARACTERS_MAX: Final = 26  # a longer name takes two lines, and then loses its middle
 NARROW_WIDTH_MAX: Final = 440  # of a drawing that leaves room for the story beside it
 RESULTS: Final = ":results"
-_HARMS: Final = {each: printed(each) for each in ("lost", DUPLICATED, "reordered", "wrong")}
 _CHARACTER, _LINE, _PADDING, _HEAD = 7.3, 16, 5, 7  # pixels; the font is monospaced
 
 
@@ -138,7 +136,8 @@ def _marks(bug: DrillBug) -> Iterator[_Mark]:
         yield _Mark(_Node("service", name), _Line("✕ to blame", "blamed"), f"{name} is to blame.")
     for finding in findings:
         yield from (
-            _harm_mark(each, _HARMS.get(finding.rule, "harmed")) for each in finding.sources
+            _harm_mark(each, finding.rule if finding.rule in RESULT_HARMS else "harmed")
+            for each in finding.sources
         )
 
 

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.bug_grouping import setup_problem
-from kbroker.drills.old_words import BASELINE, DUPLICATED, printed
+from kbroker.drills.catalogue import BASELINE
+from kbroker.drills.old_words import new_word, old_word, translated
 from kbroker.drills.report_types import DrillReport
 from kbroker.drills.wording import first_of, one_line
 
@@ -40,16 +41,17 @@ _STORY_TIME: Final = re.compile(r" +-?\d+\.\d\d s  ")
 
 
 class PrintableReport(DrillReport):
-    """A report whose `str` is the bugs and the summary, as for the message of an assertion."""
+    """A report for programs, with the values of the JSON. Its `str` is the bugs and the summary."""
 
     __slots__ = ()
 
     @classmethod
     def of(cls, report: DrillReport) -> PrintableReport:
+        report = translated(report, old_word)
         return cls(**{each.name: getattr(report, each.name) for each in fields(report)})
 
     def __str__(self) -> str:
-        return brief(self)
+        return brief(translated(self, new_word))
 
 
 def line(result: DrillResult, baseline: DrillResult | None = None, width: int = NAME_WIDTH) -> str:
@@ -69,7 +71,7 @@ def line(result: DrillResult, baseline: DrillResult | None = None, width: int = 
     else:
         word = "FAILED" if result.result == "failed" else "WARNING" if result.has_warning else "ok"
         outcome = f"{word:<8}{reason}"
-    return f"{one_line(printed(result.name)):<{width}} {outcome}".rstrip()
+    return f"{one_line(result.name):<{width}} {outcome}".rstrip()
 
 
 def details(report: DrillReport, html_path: str = "", columns: int | None = None) -> str:
@@ -108,7 +110,7 @@ def _joined(blocks: Iterable[Sequence[str]]) -> str:
 
 
 def _without_allowed_duplicates(drill: DrillResult) -> DrillResult:
-    kept = [each for each in drill.findings if (each.rule, each.level) != (DUPLICATED, "note")]
+    kept = [each for each in drill.findings if (each.rule, each.level) != ("duplicated", "note")]
     return replace(drill, findings=kept)
 
 
@@ -125,7 +127,7 @@ def bug_blocks(
         is_full = number <= FULL_FAILURES_MAX
         facts = _circumstances(bug.example, is_brief) if is_full else []
         places = wording.places_of(bug)
-        is_told = places == [printed(bug.example.name)]
+        is_told = places == [bug.example.name]
         seen = "" if is_told else f"Seen in {one_line(wording.names_text(places, PLACES_MAX))}."
         lines = _failure_lines(bug.example, facts, columns, seen, is_brief)
         lines += _pasted_lines(bug.to_accept, bug.to_keep, columns, is_brief)
@@ -155,7 +157,7 @@ def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
 def _brief_remarks(report: DrillReport) -> list[str]:
     """Give the baseline run's results, the warnings and the accepted failures, in a line each."""
     # The user must see what the results are compared with.
-    baseline = (each for each in report.drills if (each.name, each.result) == (BASELINE, "ok"))
+    baseline = (each for each in report.drills if (each.name, each.result) == (BASELINE.name, "ok"))
     lines = [f"Baseline run: {one_line(each.reason)}" for each in baseline if each.reason]
     remarks = wording.remarks_in(report.drills)
     warnings = [each for each in remarks if each.finding.level == "warning"]
@@ -225,7 +227,7 @@ def _failure_lines(
         lines.append(f"and {count_text(len(errors) - FINDINGS_MAX, 'more error')}")
     evidence = f"{seen} {wording.confirmation_of(drill)}".strip()
     lines += filter(None, [*circumstances, evidence])
-    lines = [f"{one_line(printed(drill.name))} FAILED. {one_line(drill.fault)}", *_indented(lines)]
+    lines = [f"{one_line(drill.name)} FAILED. {one_line(drill.fault)}", *_indented(lines)]
     remarks = _fitted(_indented(map(one_line, drill.on_accepting)), columns)
     # The command is never cut or wrapped, since it would then be another one.
     return [*_fitted(lines, columns), f"  Rerun it: {printable(drill.repeat)}", *remarks]

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.markup import element
 from kbroker.common.text import count_text
-from kbroker.drills.old_words import FAULT, printed
 from kbroker.drills.wording import one_line
 
 from .scale import Scale, is_blow, scale_of
@@ -30,7 +29,7 @@ LANES: Final = {
     "transaction": "transactions",
     "group": "group",
     "process": "process",
-    FAULT: "fault",
+    "fault": "fault",
 }
 # These are drawn even if they are empty, since a missing commit is a fact too.
 FIXED_LANES: Final = ("fetch", "write", "commit")
@@ -74,7 +73,7 @@ def timeline(
     # The lane for all kinds is the heading of a service with several.
     used = {*own, *fixed, *(_Lane(name, "") for name in detailed)}
     lanes = (_Lane(name, kind) for name in ("", *names, OTHERS) for kind in ("", *LANES))
-    picture = _picture(scale, [each for each in lanes if each in used], own, printed(drill.name))
+    picture = _picture(scale, [each for each in lanes if each in used], own, drill.name)
     keys = [
         element("li", *_words(scale.moments[at]), class_=_style(scale.moments[at]))
         for at in scale.keys
@@ -202,7 +201,7 @@ def _words(moment: Moment) -> list[Element]:
     actor = element("span", f" · {one_line(moment.actor)}", class_="muted")
     return [
         element("span", f"{moment.time:.3f} s", class_="time"),
-        element("span", printed(moment.kind), class_="kind"),
+        element("span", moment.kind, class_="kind"),
         element("span", one_line(moment.text), failure, actor),
     ]
 

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
+from kbroker.drills.catalogue import BASELINE
 from kbroker.drills.judge.account import EXPLANATIONS
-from kbroker.drills.old_words import BASELINE, DUPLICATED
 from kbroker.drills.wording import NO_ACTION, names_text, one_line
 
 from .coverage import essential_text, is_unplanned, scenarios_tried, services_without_own
@@ -24,7 +24,7 @@ _UNRESTRICTED: Final = "Run without --only and --skip."
 _ADVICE: Final = ": add "  # in a reason that goes on to say what makes its drill possible
 # The promises that the user can add, each with the harm that it forbids, a noun and the option.
 _OPTIONAL: Final = (
-    ("exactly-once", DUPLICATED, "duplicates", "--expect exactly-once"),
+    ("exactly-once", "duplicated", "duplicates", "--expect exactly-once"),
     ("ordered", "reordered", "reordering", "--ordered"),
 )
 
@@ -144,7 +144,7 @@ def _by_reason(drills: Iterable[DrillResult]) -> Iterator[str]:
 def _scenarios(drills: Sequence[DrillResult]) -> str:
     """Return a phrase with the first drill's fault, followed by "and N other scenarios" if any."""
     sentence = one_line(drills[0].fault).partition(". ")[0].removesuffix(".")
-    first = "The baseline run" if drills[0].name == BASELINE else f'"{sentence}"'
+    first = "The baseline run" if drills[0].name == BASELINE.name else f'"{sentence}"'
     return f"{first} and {count_text(len(drills) - 1, 'other scenario')}" if drills[1:] else first
 
 

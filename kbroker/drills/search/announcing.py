@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.drills.bug_keys import bug_of
-from kbroker.drills.wording import SUSPECTED, harm_clause, one_line
+from kbroker.drills.wording import harm_clause, one_line
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -26,15 +26,15 @@ class Announcer:
         bugs = {bug_of(suspect.observed, each) for each in suspect.errors}
         if scenario not in self._open and bugs.difference(*self._open.values()):
             self._open[scenario] = bugs
-            self._tell(f"{SUSPECTED} {scenario}: {harm_clause(suspect.errors[0])}. Confirming it.")
+            self._tell(f"Suspected in {scenario}: {harm_clause(suspect.errors[0])}. Confirming it.")
 
     def confirm(self, failure: Verdict) -> None:
         worst = failure.errors[0]
         what = one_line(f"{harm_clause(worst)}. {worst.library_bug or worst.cause}".strip())
-        self._tell(f"{SUSPECTED} {failure.name}, and confirmed: {what}")
+        self._tell(f"Suspected in {failure.name}, and confirmed: {what}")
 
     def close(self, scenario: Scenario, final: Verdict, until: str = "") -> None:
         """Tell the user if an announced bug stays unconfirmed. `until` has cut its reruns short."""
         if self._open.pop(scenario, None) and not final.errors:
             outcome = f"its reruns did not end{until}" if until else "not confirmed"
-            self._tell(f"{SUSPECTED} {scenario}, but {outcome}.")
+            self._tell(f"Suspected in {scenario}, but {outcome}.")

@@ -69,28 +69,30 @@ class _Attempt:
     remarks: Sequence[str] = ()  # for the report, on what the drills cannot check
 
 
-async def baseline_run(options: Options, template: Template) -> tuple[Verdict, System]:
+async def baseline_run(
+    options: Options, template: Template, runner: BaselineRunner | None = None
+) -> tuple[Verdict, System]:
     """Run the service without faults, and return the verdict and what was learned about it.
 
     This also chooses the number of parallel jobs, unless the user has set it. Raises UserError.
     """
-    began_s = trio.current_time()
+    began_s, runner = trio.current_time(), runner or BaselineRunner()
     system = System(options=options, template=template, turns=Turns(options.on_long_work))
     usage = Usage() if is_open(options) or options.jobs > 1 else None
     worklog = Worklog()
     worklog.begin(None, "making the baseline run")
     async with worklog.telling(options.on_long_work):
-        baseline = await _attempt(system, usage)
+        baseline = await _attempt(runner, system, usage)
         if any(each.id == JOINS_LATE for each in baseline.verdict.errors):
             # A consumer joined too late for the input. Try again, and wait for its partitions.
             seen = baseline.system.profile
             services = {name: Profile(awaited=e.awaited) for name, e in seen.services.items()}
             profile = Profile(awaited=seen.awaited, services=services)
             system = replace(system, profile=profile)
-            baseline = await _attempt(system, usage)
+            baseline = await _attempt(runner, system, usage)
         may_be_late = any(e.rule == "lost" or e.id in MAY_BE_LATE for e in baseline.verdict.errors)
-        if may_be_late and await _are_results_late(baseline):
-            baseline = await _attempt(replace(system, has_late_results=True), usage)
+        if may_be_late and await runner.are_results_late(baseline.system, baseline.rounds):
+            baseline = await _attempt(runner, replace(system, has_late_results=True), usage)
     verdict, system = baseline.verdict, baseline.system
     if usage is not None and not verdict.errors:
         system = replace(system, seems_separate=not remedies(options, usage))
@@ -118,48 +120,25 @@ async def learn_varying_fields(system: System) -> None:
     expected_results = system.reference.expected_results
     # No other job may run, or a field that it has corrupted would be ignored from now on.
     async with system.turns.alone(), start_system(system) as live:
-        observed = await _at_once(live, len(expected_results.expected.outputs))
+        observed = await BaselineRunner().at_once(live, len(expected_results.expected.outputs))
         await live.stop(may_hurry=True)
     expected_results.learn(observed.page)
 
 
-async def _are_results_late(failed: _Attempt) -> bool:
-    """Rerun the round that lacks results, and return True if any come after it has ended.
-
-    Only a run that has failed pays for this wait. A rerun that merely has more luck proves nothing.
-    """
-    system, first, last = failed.system, failed.rounds[0], failed.rounds[-1]
-    is_second_short = len(last.outputs) < len(first.outputs)
-    async with start_system(system) as live:
-        late_s = live.limits.late_s
-        system.options.on_long_work(f"Results are missing. Waiting {late_s:.0f} s for late ones.")
-        if system.can_share_start or not is_second_short:
-            first = await _at_once(live)
-        if is_second_short:
-            await _in_portions(live, first)
-        seen = live.ledger.version
-        live.progress.resume()
-        are_late = await live.progress.allow(
-            lambda _: live.ledger.version != seen, late_s, lines=True
-        )
-        await live.stop(may_hurry=True)
-    return are_late
-
-
-async def _attempt(system: System, usage: Usage | None) -> _Attempt:
+async def _attempt(runner: BaselineRunner, system: System, usage: Usage | None) -> _Attempt:
     """Run the test input twice without faults, restarting the service in between only if needed."""
     if not system.template.has_ids:
-        return await _on_two_starts(system, usage, ())
-    async with start_system(replace(system, can_share_start=True), usage=usage) as live:
-        first = await _at_once(live)
+        return await _on_two_starts(runner, system, usage, ())
+    async with runner.start(replace(system, can_share_start=True), usage=usage) as live:
+        first = await runner.at_once(live)
         rounds = [first]
         is_whole = first.observed.end == "finished" and not first.skipped_topics
         results = list(first.outputs)  # the second round and the stop may change them
         # If the service commits without any result, a second round shows whether it has lost
         # the records, or whether an option is wrong and kbroker sees none of its results.
         if is_whole and (results or first.is_committed) and live.ledger.stray is None:
-            rounds.append(await _in_portions(live, first))
-        rounds = await _stop(live, rounds)
+            rounds.append(await runner.in_portions(live, first))
+        rounds = await runner.stop(live, rounds)
     differing: Sequence[BaselineRound] = ()
     if (stray := live.ledger.stray) is not None:
         reason = f"the result {stray} has no id"
@@ -176,11 +155,11 @@ async def _attempt(system: System, usage: Usage | None) -> _Attempt:
         f"Several scenarios without a restart between them, because {reason}. No action is needed, "
         "but the run is slower."
     )
-    return replace(await _on_two_starts(system, usage, differing), remarks=[remark])
+    return replace(await _on_two_starts(runner, system, usage, differing), remarks=[remark])
 
 
 async def _on_two_starts(
-    system: System, usage: Usage | None, earlier: Sequence[BaselineRound]
+    runner: BaselineRunner, system: System, usage: Usage | None, earlier: Sequence[BaselineRound]
 ) -> _Attempt:
     """Run the test input twice without faults, each time on a fresh service; return the verdict.
 
@@ -188,15 +167,15 @@ async def _on_two_starts(
     was not restarted between them. If the first fresh service's outcomes differ from both, the
     verdict is a failure and the second run is skipped.
     """
-    async with start_system(system, usage=usage) as live:
-        (first,) = await _stop(live, [await _at_once(live)])
+    async with runner.start(system, usage=usage) as live:
+        (first,) = await runner.stop(live, [await runner.at_once(live)])
     if failed := failed_round(system.options, _observed(live, [first])):
         return _Attempt(failed, live.system, [first])
     compared = [judge_baseline(system.options, _observed(live, [e, first]))[0] for e in earlier]
     if compared and all(any(e.id == OTHER_OUTCOMES for e in each.errors) for each in compared):
         return _Attempt(compared[0], live.system, [earlier[0], first])
-    async with start_system(live.system) as live:
-        (second,) = await _stop(live, [await _in_portions(live, first)])
+    async with runner.start(live.system) as live:
+        (second,) = await runner.stop(live, [await runner.in_portions(live, first)])
     rounds = [first, replace(second, unstarted=())]  # it has shown that it can start
     return _judged(live, rounds)
 
@@ -229,60 +208,112 @@ def _judged(live: LiveSystem, rounds: Sequence[BaselineRound]) -> _Attempt:
     return _Attempt(verdict, system, rounds)
 
 
-async def _at_once(live: LiveSystem, wanted: int = 0) -> BaselineRound:
-    """Write all test input at once, without faults, and record how each service behaves.
+class BaselineRunner:
+    """Runs the rounds on live services. Tests of the decisions above pass scripted rounds."""
 
-    `wanted` is the number of output records to wait for, if it is known.
-    """
-    page, entry = _begin(live, lambda: wanted), live.entry
-    early = {each: {topic for topic, _ in each.reading.offsets.positions} for each in live.services}
-    inputs, is_fed = page.copy.inputs, live.system.options.feed is not None
-    if is_fed:  # only the first acknowledgement shows that the service has started
-        began_s = trio.current_time()
-        await live.feed(page, inputs[:1], insists=True)
-        await live.progress.wait(lambda state: state.is_fetched, lines=False)
-        inputs, calls = inputs[1:], live.round.of(entry.name).calls
-        entry.start_s += trio.current_time() - began_s
-        entry.start_calls = Counter({c: n for c, n in calls.items() if isinstance(c, Link)})
-    await live.feed(page, inputs, insists=True)
-    if is_fed:  # the service may acknowledge input before its consumer has started
-        await wait_first_result(live, live.limits.stuck_s)
-    start_s = max(each.start_s for each in live.services)
-    # Without commits, nothing but silence shows that a fed service has finished.
-    found = await _finish(live, page, start_s, AUTO_COMMIT_S if is_fed else TIMER_S)
-    learn(live, lambda each, profile: after_first_round(live, page, early[each], each, profile))
-    live.system = replace(live.system, topology=topology_of(live, page))
-    return found
+    start = staticmethod(start_system)
 
+    async def at_once(self, live: LiveSystem, wanted: int = 0) -> BaselineRound:
+        """Write all test input at once, without faults, and record how each service behaves.
 
-async def _in_portions(live: LiveSystem, first: BaselineRound) -> BaselineRound:
-    """Write the test input in portions, as fault scenarios do, but without any fault.
+        `wanted` is the number of output records to wait for, if it is known.
+        """
+        page, entry = _begin(live, lambda: wanted), live.entry
+        early = {
+            each: {topic for topic, _ in each.reading.offsets.positions} for each in live.services
+        }
+        inputs, is_fed = page.copy.inputs, live.system.options.feed is not None
+        if is_fed:  # only the first acknowledgement shows that the service has started
+            began_s = trio.current_time()
+            await live.feed(page, inputs[:1], insists=True)
+            await live.progress.wait(lambda state: state.is_fetched, lines=False)
+            inputs, calls = inputs[1:], live.round.of(entry.name).calls
+            entry.start_s += trio.current_time() - began_s
+            entry.start_calls = Counter({c: n for c, n in calls.items() if isinstance(c, Link)})
+        await live.feed(page, inputs, insists=True)
+        if is_fed:  # the service may acknowledge input before its consumer has started
+            await wait_first_result(live, live.limits.stuck_s)
+        start_s = max(each.start_s for each in live.services)
+        # Without commits, nothing but silence shows that a fed service has finished.
+        found = await _finish(live, page, start_s, AUTO_COMMIT_S if is_fed else TIMER_S)
+        learn(live, lambda each, profile: after_first_round(live, page, early[each], each, profile))
+        live.system = replace(live.system, topology=topology_of(live, page))
+        return found
 
-    The requests that each service makes for the middle portion are recorded in its `Profile`, since
-    faults are later injected at those requests.
-    """
-    # Late results of the first round, as from an outbox, raise the number to wait for.
-    page, profile = _begin(live, lambda: len(first.outputs)), live.system.profile
-    portions, tallies = portions_of(page.copy.inputs), live.round.tallies
-    await live.feed(page, portions.before, insists=True)
-    if profile.is_fed and live.round.number == 1:
-        await wait_first_result(live, START_MARGIN * profile.pace.work_s)
-    await live.wait_paused()
-    before = {name: each.calls.copy() for name, each in tallies.items()}
-    await live.feed(page, portions.during, insists=True)
-    await live.progress.wait(_has_finished_portion)
-    of_work = {name: each.calls - before[name] for name, each in tallies.items()}
-    await live.feed(page, portions.meanwhile + portions.after, insists=True)
-    found = await _finish(live, page, profile.pace.start_s, AUTO_COMMIT_S)
-    record_count = sum(len(each.positions) for each in portions.during)
+    async def in_portions(self, live: LiveSystem, first: BaselineRound) -> BaselineRound:
+        """Write the test input in portions, as fault scenarios do, but without any fault.
 
-    def add(service: LiveService, known: Profile) -> Profile:
-        summary = first.observed.of(service.name).summary
-        known = after_second_round(live, summary, of_work[service.name], service, known)
-        return replace(known, record_count=record_count)
+        The requests that each service makes for the middle portion are recorded in its `Profile`,
+        since faults are later injected at those requests.
+        """
+        # Late results of the first round, as from an outbox, raise the number to wait for.
+        page, profile = _begin(live, lambda: len(first.outputs)), live.system.profile
+        portions, tallies = portions_of(page.copy.inputs), live.round.tallies
+        await live.feed(page, portions.before, insists=True)
+        if profile.is_fed and live.round.number == 1:
+            await wait_first_result(live, START_MARGIN * profile.pace.work_s)
+        await live.wait_paused()
+        before = {name: each.calls.copy() for name, each in tallies.items()}
+        await live.feed(page, portions.during, insists=True)
+        await live.progress.wait(_has_finished_portion)
+        of_work = {name: each.calls - before[name] for name, each in tallies.items()}
+        await live.feed(page, portions.meanwhile + portions.after, insists=True)
+        found = await _finish(live, page, profile.pace.start_s, AUTO_COMMIT_S)
+        record_count = sum(len(each.positions) for each in portions.during)
 
-    learn(live, add)
-    return found
+        def add(service: LiveService, known: Profile) -> Profile:
+            summary = first.observed.of(service.name).summary
+            known = after_second_round(live, summary, of_work[service.name], service, known)
+            return replace(known, record_count=record_count)
+
+        learn(live, add)
+        return found
+
+    async def stop(self, live: LiveSystem, rounds: Sequence[BaselineRound]) -> list[BaselineRound]:
+        """Stop the services, and record in each `Profile` the requests made during shutdown.
+
+        Returns `rounds`, with any failure of the user's --results command noted in each. Raises
+        UserError if a --link proxy or the --feed command has not worked.
+        """
+        last = rounds[-1]
+        killed = await live.stop(may_hurry=last.observed.end != "finished")
+
+        def add(service: LiveService, profile: Profile) -> Profile:
+            calls = {**profile.calls, **in_phase(Phase.STOP, live.round.of(service.name).calls)}
+            return replace(profile, calls=calls, ignores_sigterm=service.name in killed)
+
+        learn(live, add)
+        check_reached(live, last)
+        failures = dict(live.lines.failures)
+        return [
+            replace(each, observed=replace(each.observed, results_failures=failures))
+            for each in rounds
+        ]
+
+    async def are_results_late(self, system: System, failed: Sequence[BaselineRound]) -> bool:
+        """Rerun the round that lacks results, and return True if any come after it has ended.
+
+        Only a run that has failed pays for this wait. A rerun that merely has more luck proves
+        nothing.
+        """
+        first, last = failed[0], failed[-1]
+        is_second_short = len(last.outputs) < len(first.outputs)
+        async with self.start(system) as live:
+            late_s = live.limits.late_s
+            system.options.on_long_work(
+                f"Results are missing. Waiting {late_s:.0f} s for late ones."
+            )
+            if system.can_share_start or not is_second_short:
+                first = await self.at_once(live)
+            if is_second_short:
+                await self.in_portions(live, first)
+            seen = live.ledger.version
+            live.progress.resume()
+            are_late = await live.progress.allow(
+                lambda _: live.ledger.version != seen, late_s, lines=True
+            )
+            await live.stop(may_hurry=True)
+        return are_late
 
 
 def _has_finished_portion(state: State) -> bool:
@@ -355,24 +386,3 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
         unstarted=[each.name for each in live.services if not has_started(live, each)],
         steps={each.name: each.log.kept() for each in live.services},
     )
-
-
-async def _stop(live: LiveSystem, rounds: Sequence[BaselineRound]) -> list[BaselineRound]:
-    """Stop the services, and record in each `Profile` the requests made during shutdown.
-
-    Returns `rounds`, with any failure of the user's --results command noted in each. Raises
-    UserError if a --link proxy or the --feed command has not worked.
-    """
-    last = rounds[-1]
-    killed = await live.stop(may_hurry=last.observed.end != "finished")
-
-    def add(service: LiveService, profile: Profile) -> Profile:
-        calls = {**profile.calls, **in_phase(Phase.STOP, live.round.of(service.name).calls)}
-        return replace(profile, calls=calls, ignores_sigterm=service.name in killed)
-
-    learn(live, add)
-    check_reached(live, last)
-    failures = dict(live.lines.failures)
-    return [
-        replace(each, observed=replace(each.observed, results_failures=failures)) for each in rounds
-    ]

@@ -63,7 +63,7 @@ class Confirmer:
         kept: Collection[tuple[Scenario, ...]],
     ) -> None:
         """Create a confirmer. `kept` has scenario sequences that the user wants in every run."""
-        self.announcer, self._kept = Announcer(system.options.on_long_work), kept
+        self.announcer, self._kept = Announcer(system.options.on_suspicion), kept
         self._system, self._scenario_runner, self._suspicions = system, scenario_runner, suspicions
         self._verdicts, self._budget, self._worklog = verdicts, budget, worklog
 

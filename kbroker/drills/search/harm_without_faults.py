@@ -19,7 +19,6 @@ from kbroker.drills.faults.scenarios import Scenario
 from kbroker.drills.judge.explain.findings import with_cause
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import regraded
-from kbroker.drills.old_words import DUPLICATED
 from kbroker.drills.report_building.drills import baseline_result
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.run.system.system_start import start_system
@@ -38,7 +37,7 @@ FAULTLESS_S_MAX: Final = 90.0  # enough for a timer of a minute
 MARGIN: Final = 1.25
 MARGIN_S: Final = 3.0  # for results that came while the service was being stopped
 ROUND_S_MIN: Final = 0.25  # between the beginnings of two rounds, which bounds their number
-_VERBS: Final = {"lost": "loses", DUPLICATED: "duplicates"}  # by rule, the worse first
+_VERBS: Final = {"lost": "loses", "duplicated": "duplicates"}  # by rule, the worse first
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,7 +135,7 @@ def _is_unexplained(verdict: Verdict) -> bool:
         or observed.scenario.aborts_input
     ):
         return False
-    return any(each.rule == DUPLICATED and each.level != "note" for each in verdict.findings)
+    return any(each.rule == "duplicated" and each.level != "note" for each in verdict.findings)
 
 
 def _is_doubtful(verdict: Verdict) -> bool:
@@ -183,7 +182,7 @@ def _needless_duplicates(live: LiveSystem, verdicts: list[Verdict]) -> DrillFind
     Also returns None if a failed request or an exit of the service explains the duplicates.
     """
     last = verdicts[-1]
-    found = next((e for e in last.findings if e.rule == DUPLICATED and e.level != "note"), None)
+    found = next((e for e in last.findings if e.rule == "duplicated" and e.level != "note"), None)
     if found is None:
         return None
     # A busy machine can make a request fail, and duplicates may come only in the next round.

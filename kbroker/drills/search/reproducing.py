@@ -15,7 +15,6 @@ import trio
 from kbroker.common.text import count_text
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import regraded
-from kbroker.drills.old_words import printed
 from kbroker.drills.plan.ranking import is_long_wait
 from kbroker.drills.wording import STALLS
 
@@ -166,7 +165,7 @@ class Reproduction:
         first, scenario = self.suspect.errors[0], self.suspect.observed.scenario
         passed, slow_s = self.slow
         doubt = (
-            f"In {scenario}, one round ended with this: {printed(first.rule)}: {first.message}. No "
+            f"In {scenario}, one round ended with this: {first.rule}: {first.message}. No "
             f"rerun did{until}, but one took {slow_s:.0f} s to go on, so this counts as slowness. "
             f"To be sure, try again with --only {scenario}."
         )

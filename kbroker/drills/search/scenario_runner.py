@@ -12,7 +12,6 @@ import trio
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_round, judge_start
-from kbroker.drills.old_words import DUPLICATED
 from kbroker.drills.plan.waiting import PATIENCE_S, Limits, limits_of
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.run.rounds.round_runner import (
@@ -143,7 +142,7 @@ class Rounds:
         has_ids = self._live.ledger.separates_copies
         found = {
             "lost": self._is_waited_out and not own.wrong,
-            DUPLICATED: is_plain and has_ids and not own.missing,
+            "duplicated": is_plain and has_ids and not own.missing,
         }
         return tuple(each.rule for each in verdict.errors if found.get(each.rule))
 

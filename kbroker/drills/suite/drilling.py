@@ -1,7 +1,6 @@
 """Injects a drill's faults into the brokers of a test suite, and reports what happened.
 
-This also runs in each broker that the suite starts itself, which may be another version of kbroker
-than the one that runs the drill.
+This also runs in each broker that the suite starts itself.
 """
 
 from __future__ import annotations
@@ -10,13 +9,13 @@ import json
 import logging
 import os
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Final, NotRequired, TypedDict
+from typing import TYPE_CHECKING, Final, TypedDict
 
 import trio
 
 from kbroker.common.jobs import keep_running
 from kbroker.drills.monitor import Monitor
-from kbroker.drills.old_words import FAULT, printed
+from kbroker.drills.old_words import new_word
 from kbroker.drills.timeline import Noted
 from kbroker.harness.check.events import Written
 from kbroker.harness.control.reports import incident_text
@@ -49,10 +48,10 @@ class DrillAccount(TypedDict):
     hits: int
     is_reached: bool
     seen: dict[str, int]
-    has_refusable_writes: NotRequired[bool]  # the tests may start a broker of an older version
-    failures: NotRequired[list[str]]  # the contained exceptions
+    has_refusable_writes: bool
+    failures: list[str]  # the contained exceptions
     findings: list[Fields]
-    troubles: list[str]  # the faults; other versions of kbroker read and write this key
+    faults: list[str]
     unchecked: list[str]
     moments: list[Noted]
     moment_count: int
@@ -60,7 +59,7 @@ class DrillAccount(TypedDict):
 
 def named_drilling(hub: Hub, name: str) -> Drilling:
     """Return the fault injector for the drill called `name`. Raises InvalidArgument."""
-    return Drilling(hub, find_drill(name))
+    return Drilling(hub, find_drill(new_word(name)))
 
 
 class Drilling(Monitor):
@@ -96,7 +95,7 @@ class Drilling(Monitor):
     def _note_hit(self, request: Facts, began_s: float) -> None:
         where = ", ".join(request.groups or request.topics) or request.transactional_id
         text = f"{self.drill.name} at {request.api}" + (f" for {where}" if where else "")
-        self.timeline.add(Noted(began_s, FAULT, request.client_id, text))
+        self.timeline.add(Noted(began_s, "fault", request.client_id, text))
 
     def _note_write(self, event: Event) -> None:
         if isinstance(event, Written) and not self._has_refusable_writes:
@@ -138,7 +137,7 @@ class Drilling(Monitor):
             "has_refusable_writes": self._has_refusable_writes,
             "failures": self._hub.failures.texts,
             "findings": [asdict(each) for each in outcome.findings],
-            "troubles": list(faults),
+            "faults": list(faults),
             "unchecked": [*outcome.unchecked, *mishaps],
             "moments": self.timeline.moments(),
             "moment_count": self.timeline.count,
@@ -175,7 +174,7 @@ class Drilling(Monitor):
             # Blocking, so that an older account cannot overtake a newer one.
             _replace_file(path, json.dumps(account))
         except OSError as error:
-            log.error("Cannot report on the drill %s: %s", printed(self.drill.name), error)
+            log.error("Cannot report on the drill %s: %s", self.drill.name, error)
 
 
 def _replace_file(path: str, text: str) -> None:

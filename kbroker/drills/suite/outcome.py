@@ -67,7 +67,7 @@ def why_impossible(drill: SuiteDrill, baseline: Sequence[DrillAccount]) -> str |
     is_met = {
         "cluster": any(each["nodes"] >= CLUSTER_NODES_MIN for each in baseline),
         "writes": seen["records_produced"],
-        "refusable-writes": any(each.get("has_refusable_writes", True) for each in baseline),
+        "refusable-writes": any(each["has_refusable_writes"] for each in baseline),
         "fetches": seen["records_fetched"],
         "commits": seen["commits"] or seen["transactions"],
         "transactions": seen["transactions"],
@@ -97,7 +97,7 @@ def judge(
     ranked = sorted(findings, key=lambda each: LEVELS.index(each.level))
     # The brokers that have an error come first, then those that met the fault.
     accounts = sorted(accounts, key=lambda each: (not _has_error(each), not each["is_reached"]))
-    faults = list(dict.fromkeys(text for each in accounts for text in each["troubles"]))
+    faults = list(dict.fromkeys(text for each in accounts for text in each["faults"]))
     noted = [Noted(*fields) for each in accounts for fields in each["moments"]][:MOMENTS_MAX]
     moments = [
         Moment(time=max(time_s - began_s, 0.0), kind=kind, actor=actor, text=text, failure=failure)
@@ -107,10 +107,10 @@ def judge(
         name=drill.name,
         result="ok",
         reason="",
-        trouble=drill.fault,
+        fault=drill.fault,
         questions=list(drill.questions),
         findings=ranked,
-        troubles=faults[:FAULTS_MAX],
+        faults=faults[:FAULTS_MAX],
         unchecked=list(dict.fromkeys(text for each in accounts for text in each["unchecked"])),
         repeat=repeat_command(options, drill.name),
         seconds=seconds,

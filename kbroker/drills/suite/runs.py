@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.common.inputs import UserError
+from kbroker.drills.old_words import old_word
 from kbroker.drills.own_findings import own_finding
 from kbroker.drills.sandbox import check_no_failures, open_sandbox
 from kbroker.harness.control.link import plain_nursery
@@ -22,7 +24,7 @@ from kbroker.system.processes import is_running
 from kbroker.testing.defaults import DRILL_DIR_KEY, DRILL_KEY, VARIABLES
 
 from .command import run_command
-from .drilling import Drilling
+from .drilling import DrillAccount, Drilling
 from .outcome import checker_findings, judge
 from .plans import BASELINE
 
@@ -33,7 +35,6 @@ if TYPE_CHECKING:
     from kbroker.drills.report_types import DrillFinding, DrillResult
     from kbroker.drills.sandbox import Sandbox
 
-    from .drilling import DrillAccount
     from .plans import SuiteDrill
 
 # Without --timeout, a drill may take so many times as long as the baseline run, and so much more.
@@ -70,7 +71,11 @@ class Suite:
                     hits = sum(each["hits"] for each in read_accounts(directory.path))
                     return time_limit_s(options, self._baseline_s, drilling.firing.hits + hits)
 
-                keys = {**drill.settings, DRILL_KEY: drill.name, DRILL_DIR_KEY: directory.path}
+                keys = {
+                    **drill.settings,
+                    DRILL_KEY: old_word(drill.name),
+                    DRILL_DIR_KEY: directory.path,
+                }
                 environment = sandbox.environment | {VARIABLES[key]: keys[key] for key in keys}
                 output, status = bytearray(), None
                 async with plain_nursery() as nursery:
@@ -81,7 +86,7 @@ class Suite:
                 accounts = [await drilling.account(), *await last_accounts(directory.path)]
         finally:
             directory.remove()
-        check_no_failures([text for each in accounts for text in each.get("failures", ())])
+        check_no_failures([text for each in accounts for text in each["failures"]])
         # The checker's come first, since they say why the tests have failed.
         findings = checker_findings(options, accounts) + _own_findings(status, seconds)
         text = output.decode(errors="replace")
@@ -131,11 +136,17 @@ async def cancel_after(limit_s: Callable[[], float], scope: trio.CancelScope) ->
 
 
 def read_accounts(directory: str) -> list[DrillAccount]:
+    """Read the reports of the brokers that the tests have started. Raises UserError."""
     accounts = []
     for name in sorted(os.listdir(directory)):
         if name.endswith(".json"):
             with open(f"{directory}/{name}", encoding="utf-8") as file:
                 accounts.append(json.load(file))
+    if any(each.keys() != DrillAccount.__required_keys__ for each in accounts):
+        raise UserError(
+            "The tests have started another version of kbroker. Use the same version for the "
+            "drill and for the library in the tests."
+        )
     return accounts
 
 

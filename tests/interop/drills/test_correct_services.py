@@ -65,7 +65,7 @@ WARNED = {
 def has_repeated_a_slow_call(result):
     """Return True if the only warning is a true one: a busy machine made Go's client time out."""
     rules = {each.rule for each in result.findings if each.level == "warning"}
-    return rules == {"repeated"} and "Client.Timeout exceeded" in result.output
+    return rules == {"duplicated"} and "Client.Timeout exceeded" in result.output
 
 
 def pytest_generate_tests(metafunc):

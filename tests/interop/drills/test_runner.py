@@ -12,4 +12,4 @@ def test_a_failed_drill_returns_its_status_and_its_report():
 
     assert "the key of the caller" in run.output
     assert runner.status_of({"failing": run}) != 0
-    assert run.report.drills[0].name == "calm"
+    assert run.report.drills[0].name == "baseline"

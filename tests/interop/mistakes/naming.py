@@ -20,7 +20,7 @@ class Naming(NamedTuple):
     cause: str | None = None
 
 
-SYMPTOMS = ("lost", "wrong", "repeated", "reordered", "stuck", "uncommitted")
+SYMPTOMS = ("lost", "wrong", "duplicated", "reordered", "stuck", "uncommitted")
 EARLY = Naming(cause="committed before its result is stored")
 UNCONFIRMED = Naming(("write-abandoned", "commit-before-output"), "failed write is skipped")
 BAD_RECORD = Naming(("restart-loop",), "cannot handle")

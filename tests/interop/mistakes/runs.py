@@ -52,7 +52,7 @@ class Outcome:
         """Say what is held against a twin, or return an empty string."""
         # These are true of some twins, and their teams accept them: SIGTERM ends them before their
         # last commit, or librdkafka stores a retry under a new epoch.
-        accepted = {("warning", "repeated"), ("warning", "stored-twice")}
+        accepted = {("warning", "duplicated"), ("warning", "stored-twice")}
         findings = [each for each in self.findings if (each.level, each.rule) not in accepted]
         return _listed(findings) or ("failed" if self.has_failed else "")
 

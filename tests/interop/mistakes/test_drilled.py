@@ -10,7 +10,7 @@ pytestmark = pytest.mark.full
 
 BY_ID = {each.id: each for each in MISTAKES}
 FOUND_BY = {
-    "calm": ("partitioners-differ", "key-missing", "commit-one-short"),
+    "baseline": ("partitioners-differ", "key-missing", "commit-one-short"),
     "lost-response": ("producer-not-idempotent", "retries-reorder"),
     "short-outage": (
         *("delivery-errors-ignored", "handler-error-swallowed", "failed-record-not-retried"),

@@ -69,7 +69,7 @@ CASES = {
     "cache-outlives-task": (totals_in_streams, "first.commit+eviction", "wrong"),
     LEADER_ACK.id: (partial(in_rounds, LEADER_ACK), "write+isolated-node", "lost"),
     FULL_SEGMENT.id: (partial(in_rounds, FULL_SEGMENT), "idle+backlog", "lost"),
-    CONCURRENT.id: (with_a_slow_order, "calm", "reordered"),
+    CONCURRENT.id: (with_a_slow_order, "baseline", "reordered"),
 }
 
 

@@ -58,16 +58,16 @@ SYSTEMS = {
 BUGS = [
     Bug("chain", "orders", "skips an aborted batch", "orders:write+rejection", "lost"),
     Bug("chain", "payments", "swallows a failed call", "payments:bank.1+reset", "lost"),
-    Bug("chain", "bank", "charges at each call", "payments:bank.1+lost-response", "repeated"),
-    Bug("chain", "shipping", "trusts a random id", "payments:commit+reset+sigkill", "repeated"),
+    Bug("chain", "bank", "charges at each call", "payments:bank.1+lost-response", "duplicated"),
+    Bug("chain", "shipping", "trusts a random id", "payments:commit+reset+sigkill", "duplicated"),
     Bug("fan_out", "orders", "commits early", "orders:commit+sigkill", "lost"),
     Bug("fan_out", "billing", "hangs after an error", "billing:commit+eviction", "stuck"),
-    Bug("fan_out", "loyalty", "does not deduplicate", "orders:commit+reset+sigkill", "repeated"),
+    Bug("fan_out", "loyalty", "does not deduplicate", "orders:commit+reset+sigkill", "duplicated"),
     Bug("join", "pricing", "swallows a failed write", "pricing:write+rejection", "lost"),
     Bug("join", "stock", "commits early", "stock:commit+sigkill", "lost"),
     Bug("join", "shipping", "joins only in memory", "shipping:commit+sigkill", "lost"),
     Bug("saga", "orders", "commits early", "orders:commit+sigkill", "lost"),
-    Bug("saga", "payments", "does not deduplicate", "orders:commit+reset+sigkill", "repeated"),
+    Bug("saga", "payments", "does not deduplicate", "orders:commit+reset+sigkill", "duplicated"),
     Bug("saga", "shipping", "asks for no refund", "shipping:orders.1+reset", "wrong"),
 ]
 

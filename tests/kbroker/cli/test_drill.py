@@ -120,7 +120,7 @@ def test_a_command_from_the_options_file_is_not_repeated(options_of, tmp_path, g
     (path := tmp_path / "drill.toml").write_text('command = "x"')
     got = options_of("--options", str(path), *given)
     assert (
-        repeat_command(got, "calm")
+        repeat_command(got, "baseline")
         == f"kbroker drill --options {quote(str(path))} --only baseline{end}"
     )
 
@@ -139,7 +139,7 @@ def test_a_single_broker_listens_on_the_port_and_jobs_are_not_repeated(options_o
     got = options_of("--jobs", "2", "x")
     assert (got.jobs, got.repeat, got.expect) == (2, ["kbroker", "drill"], "at-least-once")
     for word in ("baseline", "calm"):
-        assert list(options_of("--only", word, "x").only) == ["calm"]
+        assert list(options_of("--only", word, "x").only) == ["baseline"]
 
 
 @pytest.mark.parametrize(
@@ -192,7 +192,7 @@ def test_the_failures_are_explained_even_if_a_file_can_no_longer_be_written(caps
 @pytest.mark.parametrize(("others", "status"), [([], 1), ([outcomes.drill("eviction")], 0)])
 def test_a_budget_without_time_for_any_drill_is_an_error(monkeypatch, capsys, others, status):
     async def run_drills(*_, **__):
-        drills = [outcomes.drill("calm"), outcomes.missed("zombie"), *others]
+        drills = [outcomes.drill("baseline"), outcomes.missed("zombie"), *others]
         return DrillReport(
             command=["true"], is_service=True, drills=drills, untried=["write+freeze"]
         )
@@ -217,7 +217,7 @@ def test_only_a_shard_without_a_search_may_pass_without_reaching_a_drill(
     monkeypatch, capsys, words, drills, error
 ):
     async def run_drills(options, *_, **__):
-        report = outcomes.report(outcomes.drill("calm"), *drills, untried=["write+freeze"])
+        report = outcomes.report(outcomes.drill("baseline"), *drills, untried=["write+freeze"])
         return replace(
             report,
             shard=options.shard and str(options.shard),
@@ -232,7 +232,7 @@ def test_only_a_shard_without_a_search_may_pass_without_reaching_a_drill(
 def test_the_brokers_warnings_end_with_the_baseline_run_and_its_errors_do_not(monkeypatch, caplog):
     async def run_drills(options, show, **_):
         log.warning("first")
-        show(outcomes.drill("calm"))
+        show(outcomes.drill("baseline"))
         log.warning("second")
         log.error("third")
         return outcomes.report()
@@ -358,7 +358,9 @@ def test_a_signal_after_the_last_verdict_leaves_the_reports_and_the_status(tmp_p
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", [["drill", "--only", "calm"], ["run"]], ids=["drill", "run"])
+@pytest.mark.parametrize(
+    "command", [["drill", "--only", "baseline"], ["run"]], ids=["drill", "run"]
+)
 @needs_posix("nohup")
 def test_under_nohup_kbroker_and_its_command_go_on_after_sighup(command, tmp_path):
     script = "touch up; until [ -e go-on ]; do sleep 0.01; done; kill -HUP $$"
@@ -395,7 +397,7 @@ def test_a_drill_that_cannot_apply_to_a_service_has_a_line_only_if_it_was_chosen
     monkeypatch, capsys, only, count
 ):
     async def run_drills(options, show, **_):
-        drills = [outcomes.drill("calm"), outcomes.missed("zombie")]
+        drills = [outcomes.drill("baseline"), outcomes.missed("zombie")]
         for each in drills:
             show(each)
         return outcomes.report(*drills, is_service=True)
@@ -434,10 +436,10 @@ def test_a_terminal_gets_the_line_of_each_drill_only_on_request(
     async def run_drills(options, show, **_):
         options.on_long_work("One job.")
         options.on_long_work(long)
-        drills = [outcomes.drill("calm"), outcomes.drill("zombie", lost)]
+        drills = [outcomes.drill("baseline"), outcomes.drill("zombie", lost)]
         for each in drills:
             show(each)
-        options.on_long_work("Suspected in x: records are lost.")
+        options.on_suspicion("Suspected in x: records are lost.")
         options.on_long_work("Still trying.")
         assert "--verbose" not in options.repeat
         return outcomes.report(*drills)

@@ -97,21 +97,19 @@ def test_a_wrong_file_is_named_with_its_mistake(read, text, message):
         ("[env]", "  fail_on='warning'"),
         ("[ env ]  # variables", 'link.db = "localhost:5432"'),
         ("[set]\nnum.partitions = 3", "ordered = true"),
-        ("[set.log]\nflush.interval.ms = 1", "budget = 60"),
         ('[link]\ndb = "localhost:5432"', 'command = ["x"]'),
         ('[link]\ndb = "localhost:5432"', 'results = "psql"'),
     ],
 )
 def test_an_option_below_a_table_is_an_error_that_says_where_it_belongs(read, table, line):
-    with pytest.raises(UserError, match=r"is below \[(env|set|link).*Move it above"):
+    with pytest.raises(UserError, match=r"is an option.* of \[(env|set|link).*Move it above"):
         read(f"service = true\n{table}\n{line}\n")
 
 
 @pytest.mark.parametrize(
     ("text", "pair"),
     [
-        ('[env]\n"timeout" = 5', "timeout=5"),
-        ("env.timeout = 5\ntimeout = 9", "timeout=5"),
+        ('env = ["timeout=5"]\ntimeout = 9', "timeout=5"),
         ("[env]\nTIMEOUT = 5", "TIMEOUT=5"),
         ('[env]\nport = "{port}"', "port={port}"),
         ('[link]\nresults = "localhost:5432"', "results=localhost:5432"),
@@ -175,8 +173,8 @@ ENTRY = '[[accept]]\nreason = "r"\nharm = "lost"\nscenarios = ["db.2+reset"]\n'
     [FILE, FILE.rstrip(), f"{FILE}# a comment", f'{FILE}{ENTRY}[env.more]\n"scenarios" = 1'],
 )
 def test_the_lines_of_a_failure_can_be_appended_to_any_file(read, start):
-    cause = 'It says "é\\" 🙂.'
-    entry = Accepted(reason="r", harm="lost", cause=cause, where=["a"], cells=["commit+sigkill"])
+    reason = 'It says "é\\" 🙂.'
+    entry = Accepted(reason=reason, harm="lost", where=["a"], scenarios=["commit+sigkill"])
     before, got = (
         read(start),
         read(start + accept_text([entry]) + keep_text("db.1+down,db.2+reset")),
@@ -186,7 +184,7 @@ def test_the_lines_of_a_failure_can_be_appended_to_any_file(read, start):
 
 
 def test_a_printed_entry_is_refused_until_it_has_a_reason_of_the_team(read):
-    printed = accept_text([Accepted(reason=REASON, harm="lost", cells=["commit+sigkill"])])
+    printed = accept_text([Accepted(reason=REASON, harm="lost", scenarios=["commit+sigkill"])])
     with pytest.raises(UserError, match=r"number 1: Replace .TODO: say why.* with your reason"):
         read(printed)
     assert read(printed.replace(REASON, "TODO: SHOP-12")).accepted[0].reason == "TODO: SHOP-12"
@@ -201,8 +199,8 @@ def test_a_scenario_may_name_a_link_of_the_command_line(read):
     [
         (ENTRY.replace('reason = "r"\n', ""), "[[accept]] number 1: The key reason is missing."),
         (ENTRY + ENTRY.replace('"r"', '" "'), "number 2: reason must be a text that is not empty"),
-        (f'{ENTRY}cause = "a"\nsymptom = "b"', "Give cause and symptom an entry each."),
-        (ENTRY.replace("lost", "stored-twice") + 'symptom = "b"', "Leave out the key symptom."),
+        (f'{ENTRY}cause = "a"', "Unknown key 'cause'."),
+        (ENTRY.replace("scenarios", "cells"), "Unknown key 'cells'."),
         (f'{ENTRY}frequency = "4 of 3"', 'frequency must count failed reruns, as in "2 of 3".'),
         (f'{ENTRY}also = ["acks-0"]', "The key also needs the key id."),
         (f'{ENTRY}id = "acks-1"\nalso = ["acks0"]', "Did you mean acks-0?"),
@@ -214,12 +212,12 @@ def test_a_scenario_may_name_a_link_of_the_command_line(read):
         (ENTRY.replace("db.2", "bd.2"), "Unknown moment 'bd.2' in 'bd.2+reset'"),
         (ENTRY.replace("db.2+reset", "zombie"), "zombie is a drill. Name one of its scenarios"),
         (ENTRY.replace("db.2", "idle"), "do not go together"),
-        (ENTRY.replace("lost", "stored-twice") + 'cause = "x"', "stored-twice is a cause itself"),
+        (ENTRY.replace("lost", "stored-twice") + 'id = "acks-0"', "stored-twice is a cause itself"),
         (f"{ENTRY}where = 3", "where must be a list of texts"),
-        (f"{ENTRY}budget = 0", "budget is below [[accept]], so TOML makes it a part"),
-        (ENTRY.replace("[[accept]]", "[accept]"), "with the line [[accept]]"),
+        (f"{ENTRY}budget = 0", "TOML reads it as a part of [[accept]]. Move it above"),
+        (ENTRY.replace("[[accept]]", "[accept]"), "accept must be a list of tables"),
         (ENTRY.replace("accept", "acept"), "Did you mean accept?"),
-        ('keep = ["commit+sigkill"]', "with the line [[keep]]"),
+        ('keep = ["commit+sigkill"]', "keep must be a list of tables"),
         ('[[keep]]\nscenarios = ["commit+sigkill,"]', "[[keep]] number 1: Unknown scenario ''"),
     ],
 )

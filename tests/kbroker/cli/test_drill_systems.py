@@ -176,12 +176,12 @@ MISTAKES = [
     (f'results = "x"\n{A}', "no results of its own"),
     (f'template = "orders/app.json.in"\n{A}', "no template of its own"),
     (f'feed = "curl :{{port}}"\n{A}', "has no {port}. Name the service, as in {a.port}"),
-    (f'{A}seed = "x"', r"seed is below \[services.a\].*above the first table\.$"),
-    (f"[services]\nbudget = 1\n{A}", r"budget is below \[services\]"),
-    (f'{A}[services.a.env]\nresults = "x"', r"below \[services.a.env\].*above that header"),
-    (f"{A}[services.a.link]\nbudget = 1", r"below \[services.a.link\].*above the first table"),
-    (f'[env]\nsetup = "x"\n{A}', r"setup is below \[env\]"),
-    ('services.a = { command = "x", feed = "y" }', "feed is an option of the whole system"),
+    (f'{A}seed = "x"', r"seed is an option.* of \[services.a\].*above the first table\.$"),
+    (f"[services]\nbudget = 1\n{A}", r"budget is an option.* of \[services\]"),
+    (f'{A}[services.a.env]\nresults = "x"', r"part of \[services.a.env\].*above that header"),
+    (f"{A}[services.a.link]\nbudget = 1", r"part of \[services.a.link\].*above the first table"),
+    (f'[env]\nsetup = "x"\n{A}', r"setup is an option.* of \[env\]"),
+    ('services.a = { command = "x", feed = "y" }', r"feed is an option.* of \[services.a\]"),
     (f'{A}resuts = "x"', "Unknown key 'resuts'. Did you mean results"),
     (f'{A}{SIGNAL}signal_command = "x"', "given twice"),
     (f'{A}setup = ["x", "y"]', "Join the commands with &&"),
@@ -209,7 +209,7 @@ MISTAKES = [
     (f"port = 9092\n{A}", "cannot use a fixed port"),
     (f'{A}{B}{ACCEPT}service = "bb"', "Unknown service 'bb'. Did you mean b"),
     (f'command = "x"\n{ACCEPT}service = "a"', r"service needs \[services\]"),
-    (f"{A}{ACCEPT}service = true", r"service is below \[\[accept\]\]"),
+    (f"{A}{ACCEPT}service = true", r"service is an option.* of \[\[accept\]\]"),
     (f'{A}[[keep]]\nscenarios = "aa:commit+sigkill"', "Unknown service 'aa'.*Did you mean a"),
     (f'{A}[[keep]]\nscenarios = "a:crash-after-commit"', r"is a drill.*a:commit\+sigkill"),
     (f'invariant = ""\n{A}', "--invariant is empty"),
@@ -227,8 +227,9 @@ def test_a_mistake_in_the_file_is_explained(text, message):
     "text",
     [
         f'{A}{SIGNAL}directory = "orders"\n{B}{SIGNAL}',
-        f'[env]\n"setup" = "x"\n{A}setup = "y"',
-        f'{A}[services.a.env]\n"results" = "x"\n{B}results = "y"',
+        f'env = ["setup=x"]\n{A}setup = "y"',
+        f'{A}env = ["results=x"]\n{B}results = "y"',
+        f'{A}link = {{ feed = "feed" }}\n[services.feed]\ncommand = "y"',
         '[services]\na.command = "x"\nb = { command = "y" }',
     ],
 )
@@ -301,7 +302,7 @@ def test_the_example_of_a_system_is_written_whole_and_drilled(tmp_path, monkeypa
 def test_a_password_of_a_service_is_hidden_in_output_and_in_the_command(place, password):
     options = options_of(drill, **place(password))
     passwords = Passwords(options, {})
-    baseline = outcomes.drill("calm", repeat=repeat_command(options, "calm"))
+    baseline = outcomes.drill("baseline", repeat=repeat_command(options, "baseline"))
     report = DrillReport(command=options.command, is_service=True, drills=[baseline])
     hidden = passwords.with_hidden_commands(report).drills[0].repeat
     assert ("[hidden]" in hidden, "s3" in hidden, "it'" in hidden) == (True, False, False)

@@ -18,16 +18,9 @@ from tests.kbroker.drills.samples import (
     reference_with,
 )
 
-LOST = own_finding("lost", "1 result is missing", causes=[""], sources=["out"])
+LOST = own_finding("lost", "1 result is missing", sources=["out"])
 EARLY_ID = "commit-before-work:result"
-EARLY_CAUSE = "The offset of a record is committed before its result is stored."
-EARLY = replace(
-    LOST,
-    id=EARLY_ID,
-    cause="Early.",
-    causes=[EARLY_CAUSE],
-    diagnoses=[Diagnosis(EARLY_ID, EARLY_CAUSE)],
-)
+EARLY = replace(LOST, id=EARLY_ID, cause="Early.", diagnoses=[Diagnosis(EARLY_ID)])
 
 
 def report_on(verdicts, essential=(), rounds=1, **asked):

@@ -18,7 +18,7 @@ from .failures import EARLY, LOST, failure, report_on
 from .reports.outcomes import drill, finding, report
 from .samples import STALLED, checked, observed, options, records, verdict_on
 
-HANGS = own_finding("stuck", "It has stopped.", cause="Hangs.", causes=["Hangs."])
+HANGS = own_finding("stuck", "It has stopped.", cause="Hangs.")
 
 
 def listed(bugs):
@@ -37,14 +37,14 @@ def test_every_rule_that_harms_records_has_one_harm():
 def test_the_worst_harm_comes_first():
     rules = ["command-failed", "retry-overtaken", "stored-twice", "stuck", "wrong", "lost"]
     harms = [each.harm for each in bugs_in([drill(rule, finding(rule)) for rule in rules])]
-    assert harms == ["lost", "wrong", "stuck", "repeated", "reordered", "other"]
+    assert harms == ["lost", "wrong", "stuck", "duplicated", "reordered", "other"]
 
 
 def test_tests_that_fail_beside_an_error_of_the_checker_are_no_further_bug():
     failed, twice = finding("command-failed"), finding("stored-twice")
     drills = [drill("a", failed, twice), drill("b", twice), drill("c", failed), drill("d")]
     assert listed(bugs_in(drills)) == [
-        ("repeated", ["stored-twice", "command-failed"], ["a", "b"]),
+        ("duplicated", ["stored-twice", "command-failed"], ["a", "b"]),
         ("other", ["command-failed"], ["c"]),
     ]
 
@@ -53,11 +53,11 @@ def test_tests_that_fail_beside_an_error_of_the_checker_are_no_further_bug():
     ("rule", "title"),
     [
         ("command-failed", ", or a problem of the set-up: the service does not work"),
-        ("repeated", ": records are duplicated"),
+        ("duplicated", ": records are duplicated"),
     ],
 )
 def test_a_failed_baseline_run_comes_first(rule, title):
-    outcome = report(drill("a", finding("lost")), drill("calm", finding(rule)), is_service=True)
+    outcome = report(drill("a", finding("lost")), drill("baseline", finding(rule)), is_service=True)
     assert bug_title(outcome, 1) == f"Bug 1 of 2{title}, without any fault"
 
 

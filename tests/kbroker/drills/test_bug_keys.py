@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.accepting.old_sentences import former_text
 from kbroker.drills.bug_keys import bug_of, symptom_of
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.own_findings import own_finding
@@ -83,77 +82,28 @@ def test_a_service_without_a_group_or_between_two_starts_has_not_left_its_group(
 
 
 def test_a_named_cause_is_one_bug_whatever_its_level_and_its_fix():
-    for found in (own_finding("lost", "", causes=["Early."]), checked("stored-twice")):
+    for found in (
+        own_finding("lost", "", diagnoses=[Diagnosis("acks-0")]),
+        checked("stored-twice"),
+    ):
         other = replace(found, level="warning", fix="another fix", cause="Other words.")
         assert bug_of(observed("db.1+reset"), found) == bug_of(observed("commit+sigkill"), other)
 
 
 @pytest.mark.parametrize(
-    ("name", "fields", "symptom", "words"),
+    ("name", "fields", "symptom"),
     [
-        (
-            "db.1+reset",
-            LEFT,
-            "left-group",
-            "The service has left its group, but its process lives on.",
-        ),
-        (
-            "db.1+reset",
-            STALLED,
-            "stands-still:fault-at-db",
-            "The service stands still after a fault at db.",
-        ),
-        (
-            "write+reset",
-            STALLED,
-            "stands-still:producer",
-            "The service stands still after a trouble of its producer.",
-        ),
-        (
-            "commit+eviction",
-            STALLED,
-            "stands-still:consumer",
-            "The service stands still after a trouble of its consumer.",
-        ),
-        (
-            "write+move",
-            STALLED,
-            "stands-still:cluster",
-            "The service stands still after a trouble of the cluster.",
-        ),
-        (
-            "db.1+reset",
-            {"end": "unrecovered"},
-            "keeps-setting-aside",
-            "The service keeps setting records aside.",
-        ),
-        (
-            "db.1+reset",
-            exiting("KeyError: 'id'"),
-            "keeps-exiting:KeyError",
-            "The service keeps exiting with KeyError.",
-        ),
-        (
-            "db.1+reset",
-            exiting("panic: bad password hunter"),
-            "keeps-exiting:panic-9ed7",
-            "The service keeps exiting with panic (message 9ed7).",
-        ),
-        (
-            "db.1+reset+sigkill",
-            {},
-            "harm-after:fault-at-db+sigkill",
-            "The harm comes after a fault at db and sigkill.",
-        ),
-        (
-            "db.1+reset",
-            MISSED,
-            "harm-before:fault-at-db",
-            "The harm comes on the way to a fault at db.",
-        ),
+        ("db.1+reset", LEFT, "left-group"),
+        ("db.1+reset", STALLED, "stands-still:fault-at-db"),
+        ("write+reset", STALLED, "stands-still:producer"),
+        ("commit+eviction", STALLED, "stands-still:consumer"),
+        ("write+move", STALLED, "stands-still:cluster"),
+        ("db.1+reset", {"end": "unrecovered"}, "keeps-setting-aside"),
+        ("db.1+reset", exiting("KeyError: 'id'"), "keeps-exiting:KeyError"),
+        ("db.1+reset", exiting("panic: bad password hunter"), "keeps-exiting:panic-9ed7"),
+        ("db.1+reset+sigkill", {}, "harm-after:fault-at-db+sigkill"),
+        ("db.1+reset", MISSED, "harm-before:fault-at-db"),
     ],
 )
-def test_a_symptom_that_users_may_have_accepted_keeps_its_id_and_words(
-    name, fields, symptom, words
-):
-    assert (symptom_of(*judged(name, fields)), former_text(symptom)) == (symptom, words)
+def test_a_symptom_that_users_may_have_accepted_keeps_its_id(name, fields, symptom):
+    assert symptom_of(*judged(name, fields)) == symptom

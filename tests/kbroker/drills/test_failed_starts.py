@@ -83,7 +83,7 @@ def test_a_service_that_fails_at_its_second_start_has_a_bug(tmp_path, monkeypatc
 @pytest.mark.parametrize("form", [brief, details, html_text, junit_text])
 def test_each_report_shows_the_failed_start_before_the_bugs_of_other_services(form):
     errors = finding("command-failed", is_of_setup=True), finding("stored-twice")
-    outcome = report(drill("calm", *errors, output="the last words"), is_service=True)
+    outcome = report(drill("baseline", *errors, output="the last words"), is_service=True)
     text = form(outcome)
     assert "the last words" in text[text.index(SETUP_TITLE) : text.index("Bug 1 of 1")]
     assert [each["harm"] for each in json.loads(json_text(outcome))["bugs"]] == ["repeated"]

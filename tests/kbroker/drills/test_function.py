@@ -78,7 +78,7 @@ def test_a_disk_that_a_drill_has_filled_logs_no_error(monkeypatch, caplog, tmp_p
 
 
 def test_the_tables_of_an_options_file_are_taken_as_dictionaries(options_of_drill):
-    entry = {"reason": "known", "harm": "lost", "cells": ["db.2+reset"]}
+    entry = {"reason": "known", "harm": "lost", "scenarios": ["db.2+reset"]}
     known = {"accept": [entry], "keep": [{"scenarios": ["db.1+down, db.2+reset"]}]}
     options = options_of_drill(["x"], service=True, seed=SEED, links={"db": "localhost:1"}, **known)
     assert (options.accepted, options.kept) == ([Accepted(**entry)], ["db.1+down,db.2+reset"])

@@ -27,9 +27,9 @@ def test_the_text_for_an_exit_has_its_status_and_the_last_printed_line(status, p
 
 
 async def test_a_shell_command_gives_its_output_or_its_failure(marked):
-    assert await run_shell("echo a; echo noise >&2", marked, 60) == (b"a\n", None)
+    assert await run_shell("echo a; echo noise >&2", marked, 60) == (b"a\n", None, 0)
     failed = await run_shell("echo a; echo why >&2; exit 2", marked, 60)
-    assert failed.failure == "exited with status 2: why"
+    assert (failed.failure, failed.status) == ("exited with status 2: why", 2)
     assert (await run_shell("sleep 600", marked, 0.05)).failure == "did not finish within 0.05 s"
 
 

@@ -15,10 +15,10 @@ from tests.kbroker.testing.views import registration_timeout
 @pytest.mark.parametrize(
     ("name", "asked", "count"),
     [
-        ("calm", {"is_service": True}, 1),
-        ("calm", {"is_service": True, "settings": {"offsets.topic.num.partitions": "2"}}, 2),
+        ("baseline", {"is_service": True}, 1),
+        ("baseline", {"is_service": True, "settings": {"offsets.topic.num.partitions": "2"}}, 2),
         ("cold-start", {"is_service": True}, 50),
-        ("calm", {}, 50),
+        ("baseline", {}, 50),
     ],
 )
 async def test_the_offsets_topic_has_one_partition_unless_the_drill_or_the_options_need_more(

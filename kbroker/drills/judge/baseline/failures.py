@@ -44,9 +44,10 @@ MAY_BE_LATE: Final = (_NO_RESULT, _BY_TIMING)  # late results would explain thes
 _LATE_FIX: Final = "If results are only late, raise --patience"
 _SETUP_FIX: Final = "make sure that --setup removes the results and the state of the run before"
 # How a shell and the usual interpreters say that a command has not run at all.
+_NOT_RUN_STATUSES: Final = frozenset({126, 127})
 _NOT_RUN: Final = re.compile(
-    r"^exited with status 12[67]\b|No module named|can't open file|Cannot find module"
-    r"|ClassNotFoundException|Unable to access jarfile"
+    r"No module named|can't open file|Cannot find module|ClassNotFoundException"
+    r"|Unable to access jarfile"
 )
 
 
@@ -62,12 +63,12 @@ def baseline_failure(options: Options, baseline: BaselineRound, topic: str) -> D
         return absent
     observed = _with_slowest_as_target(baseline.observed)
     found = _own_failure(options, replace(baseline, observed=observed), topic)
-    if found is None and observed.violation is not None:
-        if _NOT_RUN.search(observed.violation.failure):
-            message = f"The command of --invariant {observed.violation.failure}"
+    if found is None and (violation := observed.violation) is not None:
+        if violation.status in _NOT_RUN_STATUSES or _NOT_RUN.search(violation.failure):
+            message = f"The command of --invariant {violation.failure}"
             return setup_error(message, "correct that command")
         return replace(
-            violation_finding(observed.violation),
+            violation_finding(violation),
             cause="It does not hold even without any fault.",
             fix="make its command exit with status 0 if all is well",
         )

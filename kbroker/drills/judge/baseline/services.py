@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def exit_finding(message: str, service: ServiceRound, *, has_started: bool) -> DrillFinding:
     """Return the error for a service that has exited although the drill did not stop it."""
-    if (service.exit or "").startswith("exited with status 0"):
+    if service.exit_status == 0:
         cause = "It ends without an error, or goes into the background."
         fix = "give a command that keeps running, and stays in the foreground"
     elif has_started:

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.judge.attribute.missing import UNFINISHED
 from kbroker.drills.judge.grade.facts import Fact
-from kbroker.drills.old_words import DUPLICATED
 
 from .diagnosis.mistakes import MISSING_TOPIC
 
@@ -26,7 +25,7 @@ _HARMS: Final = {
     "restart-loop": "stuck",
     "stalled-member": "stuck",
     "reset-skips-records": "lost",
-    "commit-goes-back": DUPLICATED,
+    "commit-goes-back": "duplicated",
 }
 
 

@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.text import count_text
-from kbroker.drills.accepting.old_sentences import former_text
 from kbroker.drills.bug_keys import with_id
 from kbroker.drills.events.observations import Waited
 from kbroker.drills.judge.compare.counting import replaced_by
@@ -14,7 +13,6 @@ from kbroker.drills.judge.compare.outputs import ARCHIVED, SHOWN_MAX, is_too_hig
 from kbroker.drills.judge.compare.varying import difference_text
 from kbroker.drills.judge.grade.cases import Kind
 from kbroker.drills.judge.grade.facts import Fact
-from kbroker.drills.old_words import DUPLICATED
 from kbroker.drills.own_findings import command_error, own_finding
 from kbroker.drills.report_types import Diagnosis
 
@@ -58,11 +56,10 @@ def explain(part: Part, case: Case, level: Level) -> DrillFinding:
         found = _WRITERS[case.subject](part, case.outputs)
     else:
         found = case.subject
-    if case.subject is Kind.LOST and case.outputs[0] in part.unseen:
-        # Earlier releases blamed this service, so entries of [[accept]] may name it.
-        diagnoses = [replace(each, service=part.service.name) for each in found.diagnoses]
-        return with_id(part.observed, replace(found, level=level, diagnoses=diagnoses))
-    return with_id(part.observed, replace(found, level=level, service=part.service.name))
+    # A record that never reached the service may have been lost by a caller, so none is blamed.
+    is_unseen = case.subject is Kind.LOST and case.outputs[0] in part.unseen
+    service = "" if is_unseen else part.service.name
+    return with_id(part.observed, replace(found, level=level, service=service))
 
 
 def with_cause(finding: DrillFinding, cause: str, fix: str) -> DrillFinding:
@@ -70,7 +67,7 @@ def with_cause(finding: DrillFinding, cause: str, fix: str) -> DrillFinding:
 
     This is for problems that occur without any fault, since the diagnoses assume one.
     """
-    return replace(finding, cause=cause, fix=fix, id="", causes=[cause], diagnoses=[])
+    return replace(finding, cause=cause, fix=fix, id="", diagnoses=[])
 
 
 def results_failed(failures: Mapping[str, str]) -> DrillFinding:
@@ -92,9 +89,8 @@ def _lost(part: Part, missing: Sequence[Output]) -> DrillFinding:
         message += f"; {silence_text(evidence.trace)}"
     if evidence.topic is not None and part.traces is not None:
         evidence = replace(evidence, is_stored=part.traces.has_line(missing[0], part.service.name))
-    mistake = why_lost(evidence)
-    if missing[0] in part.unseen:
-        mistake = lost_on_the_way(part.service.name).in_place_of(mistake)
+    is_unseen = missing[0] in part.unseen
+    mistake = lost_on_the_way(part.service.name) if is_unseen else why_lost(evidence)
     return finding_of("lost", message, mistake, missing, **story, **_of(missing))
 
 
@@ -139,7 +135,7 @@ def _duplicated(part: Part, case: Case, level: Level) -> DrillFinding:
         mistake = why_duplicated(evidence)
         story = story_fields(evidence, "has a result too many", [])
     message = f"{_are(outputs)} {what}: {_some(outputs)}"
-    return finding_of(DUPLICATED, message, mistake, outputs, **story, **_of(outputs))
+    return finding_of("duplicated", message, mistake, outputs, **story, **_of(outputs))
 
 
 def _overtaken(part: Part, late: Sequence[Output]) -> DrillFinding:
@@ -277,7 +273,7 @@ def story_fields(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[
     return {
         "headline": headline,
         "story": story_of(trace, evidence.observed.began_s, remarks, evidence.service.errors),
-        "repeated_in": list(evidence.duplicated_in),
+        "duplicated_in": list(evidence.duplicated_in),
     }
 
 
@@ -285,7 +281,6 @@ def finding_of(
     rule: str, message: str, mistake: Mistake, results: Sequence[object], **fields: Any
 ) -> DrillFinding:
     """Build a finding from a message and a diagnosis, listing up to `RESULTS_MAX` results."""
-    former = former_text(mistake.first_id)
     return own_finding(
         rule,
         message,
@@ -293,8 +288,7 @@ def finding_of(
         count=max(len(results), 1),
         cause=mistake.cause,
         fix=mistake.fix,
-        causes=[former],
-        diagnoses=[Diagnosis(mistake.id, former)],
+        diagnoses=[Diagnosis(mistake.id)],
         library_bug=mistake.cause if mistake.is_of_library else "",
         **fields,
     )

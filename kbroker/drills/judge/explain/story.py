@@ -73,7 +73,7 @@ def story_of(
     for (text, is_fault, is_join), alike in groupby(told, lambda each: each[1]):
         first_s, *others = (time_s for time_s, _ in alike)
         times = f", {len(others) + 1} times" if others and not is_join else ""
-        lines.append(StoryLine(time=first_s - began_s, text=text + times, is_trouble=is_fault))
+        lines.append(StoryLine(time=first_s - began_s, text=text + times, is_fault=is_fault))
     first, last = (each * (2 if hops[1:] else 1) for each in (FIRST_LINES, LAST_LINES))
     if (count := len(lines) - first - last) > 1:
         lines[first:-last] = [StoryLine(time=None, text=f"({count} more steps)")]
@@ -148,10 +148,10 @@ def after_rounds(story: Sequence[StoryLine], earlier: Sequence[Scenario]) -> lis
     Only the added lines stay highlighted as faults.
     """
     before = [
-        StoryLine(time=None, text=f"the service had been through {each}", is_trouble=True)
+        StoryLine(time=None, text=f"the service had been through {each}", is_fault=True)
         for each in earlier
     ]
-    return [*before, *(replace(each, is_trouble=False) for each in story)] if story else []
+    return [*before, *(replace(each, is_fault=False) for each in story)] if story else []
 
 
 def silence_text(trace: Trace) -> str:

@@ -6,8 +6,6 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import TYPE_CHECKING
 
-from kbroker.drills import old_words
-
 from .facts import Fact
 from .levels import level_of
 
@@ -28,7 +26,7 @@ class Kind(Enum):
     GIVEN_UP = "lost: a share group has archived records, or the service has rejected them"
     WRONG = "wrong: results have come in place of the right ones"
     VIOLATED = "wrong: the invariant does not hold"
-    DUPLICATED = f"{old_words.DUPLICATED}: there are more results than in the baseline run"
+    DUPLICATED = "duplicated: there are more results than in the baseline run"
     OVERTAKEN = "reordered: later results of a key have come first"
     SCATTERED = "reordered: the results of a key lie in several partitions"
     STUCK = "stuck: input still waits for the service"

@@ -12,7 +12,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from kbroker.config.parsers.allowances import RULE_NAMES
-from kbroker.drills import old_words
 from kbroker.drills.wording import COMMAND_FAILED, OWN_RULES, mistake_of
 
 from .facts import Fact
@@ -45,7 +44,7 @@ class Row(NamedTuple):
 CHECKER: Final = tuple(RULE_NAMES)
 ANY: Final = (*OWN_RULES, *CHECKER)
 LOST, WRONG, REORDERED = ("lost",), ("wrong",), ("reordered",)
-DUPLICATED = (old_words.DUPLICATED,)
+DUPLICATED = ("duplicated",)
 NO_RESULT: Final = "no-result"  # a correct filter has this warning, so it never fails a run
 STUCK, UNCOMMITTED = ("stuck",), ("uncommitted",)
 RISK_OF_DISORDER: Final = ("retry-overtaken", "key-in-two-partitions")

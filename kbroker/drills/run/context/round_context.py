@@ -13,7 +13,6 @@ from kbroker.drills.faults.events import Held, IdleConnectionsClosed, Remarked
 from kbroker.drills.faults.fault import OUTAGE_S, Timing
 from kbroker.drills.faults.moments import Site
 from kbroker.drills.faults.profile import TIMER_S
-from kbroker.drills.old_words import FAULT
 from kbroker.drills.plan.waiting import has_paused
 from kbroker.drills.seed.inputs import portions_of
 from kbroker.drills.timeline import Noted
@@ -210,7 +209,7 @@ class RoundContext:
         )
 
     def _add_to_timeline(self, text: str) -> None:
-        noted = Noted(trio.current_time(), FAULT, "kbroker", text)
+        noted = Noted(trio.current_time(), "fault", "kbroker", text)
         self.live.sandbox.monitor.timeline.add(noted)
 
 

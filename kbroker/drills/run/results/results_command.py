@@ -45,7 +45,7 @@ class Lines:
         A command may still fail here, since its service has yet to create its tables.
         """
         for source, script in self._scripts.items():
-            printed, failure = await run_shell(*script, RESULTS_S)
+            printed, failure, _ = await run_shell(*script, RESULTS_S)
             if failure is None:
                 self._printed[source] = printed
                 self.before += parse_lines(printed, source)
@@ -57,7 +57,7 @@ class Lines:
     async def read(self, limit_s: float = RESULTS_S) -> None:
         began_s, parsing_s = trio.current_time(), 0.0
         for source, script in self._scripts.items():
-            printed, failure = await run_shell(*script, limit_s)
+            printed, failure, _ = await run_shell(*script, limit_s)
             ran_s = trio.current_time()
             if failure is not None:
                 self.failures[source] = failure

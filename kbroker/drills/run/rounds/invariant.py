@@ -29,13 +29,14 @@ async def violation_of(live: LiveSystem) -> Violation | None:
     progress, limits, began_s = live.progress, live.round.limits, trio.current_time()
     waited_s = 0.0
     while True:
-        printed, failure = await run_shell(*live.invariant, RESULTS_S)
+        printed, failure, status = await run_shell(*live.invariant, RESULTS_S)
         if failure is None:
             progress.longest_wait_s = max(progress.longest_wait_s, waited_s)
             return None
         waited_s = trio.current_time() - began_s
         if min(waited_s, progress.state.quiet_s) >= limits.late_s or waited_s >= max(limits):
-            return Violation(failure, [str(each) for each in parse_lines(printed)[:LINES_MAX]])
+            lines = [str(each) for each in parse_lines(printed)[:LINES_MAX]]
+            return Violation(failure, lines, status)
         pause_end_s = trio.current_time() + max(PAUSE_S_MIN, waited_s / 4)
         while trio.current_time() < pause_end_s:
             await trio.sleep(PAUSE_S_MIN)

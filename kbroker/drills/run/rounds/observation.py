@@ -9,7 +9,6 @@ import trio
 
 from kbroker.drills.events.observations import Observations, ServiceRound
 from kbroker.drills.faults.scenarios import Scenario
-from kbroker.drills.old_words import FAULT
 from kbroker.drills.plan.waiting import is_consumed, timeout_of
 from kbroker.drills.report_types import DrillFinding, Moment
 from kbroker.drills.run.results.kafka_errors import errors_since, missing_topics
@@ -81,6 +80,7 @@ def with_processes(live: LiveSystem, observed: Observations) -> Observations:
         seen = replace(
             observed.of(each.name),
             exit=None if last_exit is None else last_exit.text,
+            exit_status=None if last_exit is None else last_exit.status,
             has_skipped=each.reading.skips.has_hit_input,
             output=each.instances.supervisor.output,
         )
@@ -130,7 +130,7 @@ async def end_round(live: LiveSystem, observed: Observations) -> Observations:
         observed.transcript,
         faults=[
             *dict.fromkeys(f"{each.actor} got {each.text}" for each in signals),
-            *(each.text for each in noted if each.kind == FAULT),
+            *(each.text for each in noted if each.kind == "fault"),
             *(incident_text(asdict(each)) for each in incidents if each is not None),
         ],
         unchecked=outcome.unchecked,

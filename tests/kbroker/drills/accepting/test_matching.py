@@ -1,13 +1,11 @@
 """An accepted failure covers its own harm and cause, and hides no other."""
 
 import tomllib
-import zlib
 from dataclasses import replace
 
 import pytest
 
 from kbroker.drills.accepting.matching import entries_covering, entries_for
-from kbroker.drills.accepting.old_sentences import SENTENCES, former_text
 from kbroker.drills.accepting.tables import REASON, accept_text, read_accepted
 from kbroker.drills.events.observations import Observations
 from kbroker.drills.judge.attribute.part import Part
@@ -19,7 +17,7 @@ from kbroker.drills.judge.rounds import _accepted
 from kbroker.drills.own_findings import own_finding
 from kbroker.drills.report_types import Accepted, Diagnosis
 from kbroker.harness.control.errors import InvalidArgument
-from tests.kbroker.drills.failures import EARLY_CAUSE, EARLY_ID
+from tests.kbroker.drills.failures import EARLY_ID
 from tests.kbroker.drills.samples import (
     STALLED,
     checked,
@@ -33,11 +31,9 @@ from tests.kbroker.drills.samples import (
     verdict_on,
 )
 
-UNNAMED = Accepted(reason="r", harm="lost", where=["out"], cells=["db.2+reset"])
+UNNAMED = Accepted(reason="r", harm="lost", where=["out"], scenarios=["db.2+reset"])
 EARLY, IGNORED = EARLY_ID, "failed-call-committed:db"
 NAMED = replace(UNNAMED, id=EARLY)
-BY_CAUSE = replace(UNNAMED, cause=EARLY_CAUSE)
-AT_DB = replace(UNNAMED, symptom="The harm comes after a fault at db.")
 
 
 BY_SYMPTOM = replace(UNNAMED, id="harm-after:fault-at-db")
@@ -45,12 +41,8 @@ LIBRARY = "librdkafka-skips-old-formats"
 
 
 def found(*ids, rule="lost", sources=("out",), **fields):
-    diagnoses = [Diagnosis(each, former_text(each)) for each in ids]
+    diagnoses = [Diagnosis(each) for each in ids]
     return own_finding(rule, "", diagnoses=diagnoses, sources=list(sources), **fields)
-
-
-def corrected(new_id, former_id):
-    return replace(found(), diagnoses=[Diagnosis(new_id, former_text(former_id))])
 
 
 @pytest.mark.parametrize(
@@ -61,31 +53,23 @@ def corrected(new_id, former_id):
         (NAMED, "db.2+reset", found(IGNORED), False),
         (NAMED, "db.2+reset", found(""), False),
         (NAMED, "db.2+reset", found(EARLY, ""), False),
-        (NAMED, "db.2+reset", found(EARLY, rule="repeated"), False),
+        (NAMED, "db.2+reset", found(EARLY, rule="duplicated"), False),
         (NAMED, "db.2+reset", found(EARLY, sources=["out", "audit"]), False),
         (replace(NAMED, where=[]), "db.2+reset", found(EARLY, sources=["audit"]), True),
-        (NAMED, "db.2+reset", corrected(LIBRARY, EARLY), True),
-        (BY_CAUSE, "commit+sigkill", found(EARLY), True),
-        (BY_CAUSE, "db.2+reset", found("commit-before-work:output"), False),
-        (BY_CAUSE, "db.2+reset", corrected(LIBRARY, EARLY), True),
         (replace(UNNAMED, id=IGNORED), "db.2+reset", found("failed-call-committed:cache"), False),
-        (replace(UNNAMED, id=LIBRARY), "db.2+reset", corrected(LIBRARY, EARLY), True),
+        (replace(UNNAMED, id=LIBRARY), "db.2+reset", found(LIBRARY), True),
         (replace(UNNAMED, id=LIBRARY), "db.2+reset", found(EARLY), False),
         (replace(UNNAMED, id=LIBRARY), "db.2+reset", found(""), False),
         (BY_SYMPTOM, "db.1+down+sigkill", found(""), True),
-        (BY_SYMPTOM, "db.2+reset", corrected(LIBRARY, ""), True),
         (BY_SYMPTOM, "cache.1+reset", found(""), False),
         (BY_SYMPTOM, "db.2+reset", found(EARLY), False),
         (UNNAMED, "db.2+reset", found(""), True),
         (UNNAMED, "db.2+reset+sigkill", found(""), True),
-        (replace(UNNAMED, cells=["write+reset"]), "write+reset+sigkill", found(""), True),
-        (AT_DB, "db.1+down+sigkill", found(""), True),
-        (AT_DB, "cache.1+reset", found(""), False),
-        (AT_DB, "db.2+reset", found(EARLY), False),
+        (replace(UNNAMED, scenarios=["write+reset"]), "write+reset+sigkill", found(""), True),
         (UNNAMED, "db.2+reset", found(EARLY), False),
         (UNNAMED, "db.1+reset", found(""), False),
         (UNNAMED, "db.2+down", found(""), False),
-        (replace(UNNAMED, cells=["db.2+reset+sigkill"]), "db.2+reset", found(""), False),
+        (replace(UNNAMED, scenarios=["db.2+reset+sigkill"]), "db.2+reset", found(""), False),
         (
             replace(UNNAMED, harm="stored-twice"),
             "write+reset",
@@ -105,9 +89,9 @@ def test_an_entry_covers_only_its_harm_from_its_cause(entry, name, finding, is_c
     assert _accepted(options(accepted=[entry]), observed(name), finding) == expected
 
 
-def test_an_entry_without_a_cause_or_a_symptom_covers_its_own_scenario_whichever_that_is():
+def test_an_entry_without_an_id_covers_its_own_scenario_whichever_that_is():
     for each in legal_scenarios()[::7]:
-        entry = replace(UNNAMED, cells=[str(each)])
+        entry = replace(UNNAMED, scenarios=[str(each)])
         assert entries_covering([entry], Observations(scenario=each), found("")), each
 
 
@@ -123,7 +107,7 @@ def test_an_unnamed_cause_is_not_covered_if_its_fault_did_not_happen():
 
 @pytest.mark.parametrize(("earlier", "numbers"), [("db.1+down", [1]), ("db.1+reset", [])])
 def test_the_last_scenario_of_a_history_is_covered_only_after_the_others(earlier, numbers):
-    entry = replace(UNNAMED, cells=["db.1+down,db.2+reset"])
+    entry = replace(UNNAMED, scenarios=["db.1+down,db.2+reset"])
     last = observed("db.2+reset", earlier=[scenario(earlier)])
     assert entries_covering([entry], last, found("")) == numbers
 
@@ -132,7 +116,7 @@ def test_a_cause_that_is_only_a_symptom_counts_as_unnamed():
     stalled = observed("db.2+reset", has_members=False, **STALLED)
     part = Part(observed=stalled, service=stalled.hit, profile=profile())
     assert why_stuck(part.evidence([])).cause
-    assert findings.stuck(part, []).causes == [""]
+    assert findings.stuck(part, []).diagnoses == [Diagnosis()]
 
 
 def judged(missing, *entries, **fields):
@@ -145,21 +129,17 @@ def test_a_result_that_another_mistake_has_lost_in_the_same_round_still_fails(mo
     monkeypatch.setattr(findings, "why_lost", lambda evidence: mistakes[evidence.topic])
     missing = [*records("1", "2"), record("3", topic="audit")]
     (whole,) = judged(missing).findings
-    assert (whole.id, whole.causes, whole.count) == (EARLY, [EARLY_CAUSE, former_text(IGNORED)], 3)
+    assert (whole.id, whole.count) == (EARLY, 3)
+    assert whole.diagnoses == [Diagnosis(EARLY), Diagnosis(IGNORED)]
     new, old = judged(missing, replace(NAMED, where=[])).findings
     assert (new.level, new.cause, new.results) == ("error", "Ignored.", ["audit: k = 3"])
     assert (old.accepted_by, old.count) == ([1], 2)
 
 
-@pytest.mark.parametrize("entry", [NAMED, BY_CAUSE])
-def test_an_entry_still_accepts_a_mistake_whose_sentence_has_been_reworded(monkeypatch, entry):
+def test_an_entry_still_accepts_a_mistake_whose_sentence_has_been_reworded(monkeypatch):
     monkeypatch.setattr(findings, "why_lost", lambda _: Mistake(EARLY, "New words.", ""))
-    (finding,) = judged(records("1"), entry).findings
+    (finding,) = judged(records("1"), NAMED).findings
     assert (finding.cause, finding.accepted_by) == ("New words.", [1])
-
-
-def test_the_sentences_that_releases_have_printed_in_entries_never_change():
-    assert zlib.crc32(repr(sorted(SENTENCES.items())).encode()) == 0x5A16A1A
 
 
 def test_a_finding_without_a_known_mistake_has_the_id_of_its_symptom():
@@ -168,18 +148,13 @@ def test_a_finding_without_a_known_mistake_has_the_id_of_its_symptom():
 
 @pytest.mark.parametrize(
     "finding",
-    [
-        found(EARLY, IGNORED, ""),
-        corrected(LIBRARY, ""),
-        corrected("", EARLY),
-        corrected(IGNORED, EARLY),
-    ],
+    [found(EARLY, IGNORED, ""), found(LIBRARY)],
 )
-def test_the_printed_entries_have_only_ids_and_accept_their_finding(finding):
+def test_the_printed_entries_have_ids_and_accept_their_finding(finding):
     round_ = observed("db.2+reset")
     text = accept_text(entries_for([], round_, finding)).replace(REASON, "r")
     entries = read_accepted(tomllib.loads(text)["accept"], ["db"])
-    assert all(each.id and not (each.cause or each.symptom) for each in entries)
+    assert all(each.id for each in entries)
     assert entries_covering(entries, round_, finding)
 
 
@@ -211,6 +186,6 @@ def test_another_error_of_the_same_round_still_fails():
     [(["db.1+down", "commit+sigkill"], [1]), (["commit+sigkill", "db.1+down"], [])],
 )
 def test_a_history_covers_its_last_scenario_only_if_the_others_came_in_its_order(earlier, numbers):
-    entry = replace(UNNAMED, cells=["db.1+down,commit+sigkill,db.2+reset"])
+    entry = replace(UNNAMED, scenarios=["db.1+down,commit+sigkill,db.2+reset"])
     last = observed("db.2+reset", earlier=[scenario(each) for each in earlier])
     assert entries_covering([entry], last, found("")) == numbers

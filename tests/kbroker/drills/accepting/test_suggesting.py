@@ -16,11 +16,11 @@ from kbroker.drills.reports.files import json_text
 from kbroker.drills.reports.text import details, line
 from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 from kbroker.drills.search.reproducing import unconfirmed
-from tests.kbroker.drills.failures import EARLY, EARLY_CAUSE, EARLY_ID, LOST, failure, report_on
+from tests.kbroker.drills.failures import EARLY, EARLY_ID, LOST, failure, report_on
 from tests.kbroker.drills.reports.outcomes import cases, page_of, styled, words
 from tests.kbroker.drills.samples import checked, observed, options, scenario
 
-ENTRY = Accepted(reason="SHOP-12", harm="lost", id=EARLY_ID, cells=["db.2+reset"])
+ENTRY = Accepted(reason="SHOP-12", harm="lost", id=EARLY_ID, scenarios=["db.2+reset"])
 
 
 def pasted(report):
@@ -57,7 +57,7 @@ def test_a_bug_whose_records_have_different_ids_prints_an_entry_for_each():
     assert report_on(verdicts, accepted=[one]).has_failed
 
 
-def test_an_entry_of_an_earlier_release_accepts_the_ids_and_rules_in_also():
+def test_an_entry_accepts_the_ids_and_rules_in_also():
     verdicts = [failure("db.2+reset", LOST, checked("commit-past-end"))]
     entry = replace(ENTRY, also=["harm-after:fault-at-db", "commit-past-end"])
     assert not report_on(verdicts, accepted=[entry]).has_failed
@@ -85,7 +85,7 @@ def test_undiagnosed_losses_are_not_called_one_bug_and_are_accepted_one_by_one()
 @pytest.mark.parametrize("is_listed", [False, True])
 def test_the_summary_names_a_scenario_that_an_entry_covers_but_does_not_list(is_listed):
     names = ["commit+sigkill", "write+sigterm"]
-    entry = replace(ENTRY, cells=names if is_listed else names[:1])
+    entry = replace(ENTRY, scenarios=names if is_listed else names[:1])
     report = report_on([failure(each, EARLY) for each in names], accepted=[entry])
     summary = " ".join(details(report).partition("PASSED")[2].split())
     assert ("a scenario that it does not list: write+sigterm." in summary) != is_listed
@@ -165,28 +165,22 @@ def test_a_failure_of_the_baseline_run_says_what_to_do_in_place_of_accepting_it(
 @pytest.mark.parametrize(
     ("finding", "changes", "clause"),
     [
-        (EARLY, {"where": ["audit"], "cells": ["write+reset"]}, "its where lacks out"),
-        (EARLY, {"id": "", "cause": EARLY_CAUSE, "where": ["audit"]}, "its where lacks out"),
-        (EARLY, {"harm": "repeated"}, "its harm is duplicated, and this one is lost"),
-        (replace(EARLY, rule="repeated"), {}, "its harm is lost, and this one is duplicated"),
+        (EARLY, {"where": ["audit"], "scenarios": ["write+reset"]}, "its where lacks out"),
+        (EARLY, {"harm": "duplicated"}, "its harm is duplicated, and this one is lost"),
+        (replace(EARLY, rule="duplicated"), {}, "its harm is lost, and this one is duplicated"),
         (
             EARLY,
             {"id": ""},
             f"it has this harm and scenario, but this failure has the id {EARLY_ID}",
         ),
         (
-            EARLY,
-            {"id": "", "cause": "Early"},
-            "it has this harm and scenario, but this failure has",
-        ),
-        (
             LOST,
             {},
             "it has this harm and scenario, but this failure has the id harm-after:fault-at-db",
         ),
-        (LOST, {"id": "", "cells": ["db.1+reset"]}, "without an id, it covers only db.1+reset"),
-        (EARLY, {"id": "acks-0", "cells": ["write+reset"]}, ""),
-        (EARLY, {"harm": "repeated", "id": "counted-again"}, ""),
+        (LOST, {"id": "", "scenarios": ["db.1+reset"]}, "without an id, it covers only db.1+reset"),
+        (EARLY, {"id": "acks-0", "scenarios": ["write+reset"]}, ""),
+        (EARLY, {"harm": "duplicated", "id": "counted-again"}, ""),
     ],
 )
 def test_a_failure_names_an_entry_that_nearly_accepts_it(finding, changes, clause):
@@ -208,7 +202,7 @@ def test_the_rarer_a_failure_was_the_more_rounds_must_pass(frequency, needed):
 def test_only_a_failure_that_does_not_run_every_time_offers_to_be_kept():
     history = [scenario("db.1+down"), scenario("db.2+reset")]
     verdicts = [failure("commit+sigkill", EARLY), failure("db.1+down", LOST, history=history)]
-    crash = EssentialResult(name="a crash", cells=["commit+sigkill"], state="happened")
+    crash = EssentialResult(name="a crash", scenarios=["commit+sigkill"], state="happened")
     assert pasted(report_on(verdicts, [crash]))["keep"] == [{"scenarios": ["db.1+down,db.2+reset"]}]
     assert "keep" not in pasted(report_on(verdicts, [crash], kept=["db.1+down,db.2+reset"]))
 
@@ -247,7 +241,7 @@ def test_a_failure_is_not_gone_while_one_round_of_its_scenario_has_that_harm_wit
 
 
 def test_a_history_is_not_cleared_by_its_last_scenario_alone():
-    entry = replace(ENTRY, cells=["db.1+down,db.2+reset"])
+    entry = replace(ENTRY, scenarios=["db.1+down,db.2+reset"])
     for earlier, state in (([], "not checked"), ([scenario("db.1+down")], "no longer fails")):
         passed = Verdict(observed("db.2+reset", earlier=earlier))
         report = report_on([passed], rounds=5, accepted=[entry])
@@ -256,7 +250,7 @@ def test_a_history_is_not_cleared_by_its_last_scenario_alone():
 
 def test_histories_that_end_in_the_same_scenario_each_have_their_own_state():
     names = ["db.1+down", "write+down"]
-    entries = [replace(ENTRY, id="", cells=[f"{each},db.2+reset"]) for each in names]
+    entries = [replace(ENTRY, id="", scenarios=[f"{each},db.2+reset"]) for each in names]
     first, second = (observed("db.2+reset", earlier=[scenario(each)]) for each in names)
     report = report_on([Verdict(first, [LOST]), Verdict(second)], rounds=5, accepted=entries)
     assert [each.state for each in report.accepted] == ["still fails", "no longer fails"]
@@ -309,7 +303,7 @@ def test_the_lines_for_a_system_accept_a_bug_only_in_the_service_that_has_it():
     ],
 )
 def test_a_scenario_without_a_service_or_an_aim_stands_for_any(named, is_covered):
-    name, entry = "pay:commit@billing+eviction", replace(ENTRY, id="", cells=[named])
+    name, entry = "pay:commit@billing+eviction", replace(ENTRY, id="", scenarios=[named])
     assert report_on([failure(name, LOST)], accepted=[entry]).has_failed is not is_covered
     (result,) = report_on([Verdict(observed(name))], rounds=5, accepted=[entry]).accepted
     assert result.state == ("no longer fails" if is_covered else "not checked")

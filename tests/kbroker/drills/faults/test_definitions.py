@@ -17,8 +17,7 @@ from tests.kbroker.drills.samples import legal_scenarios, scenario
 ROOT = Path(kbroker.__file__).parent
 DEFINITIONS = Path(definitions.__file__).parent
 # The named drills and the essential faults are lists of scenarios, by the names that users give.
-# old_sentences.py has the frozen words with which earlier releases printed some faults.
-LISTS = ("catalogue.py", "plans.py", "essentials.py", "old_sentences.py")
+LISTS = ("catalogue.py", "plans.py", "essentials.py")
 OTHER_CODE = [
     each
     for folder in ("harness/control/triggers", "drills")

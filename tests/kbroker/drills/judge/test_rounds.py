@@ -62,7 +62,7 @@ def test_nothing_counts_against_a_service_if_a_step_of_the_drill_has_failed():
 
 def test_errors_come_before_notes():
     left = outcome(BASELINE * 2, findings=[checked("commit-past-end")])
-    assert summary(judged(left)) == [("commit-past-end", "error"), ("repeated", "note")]
+    assert summary(judged(left)) == [("commit-past-end", "error"), ("duplicated", "note")]
 
 
 @pytest.mark.parametrize(

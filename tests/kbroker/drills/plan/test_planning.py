@@ -116,7 +116,7 @@ def test_without_a_cluster_a_lost_node_is_listed_with_its_reason_and_a_restart_s
         ),
         (["lost-response"], ["write+timed-out"], ["write+lost-response"]),
         (["zombie", "slow-write"], ["zombie"], ["write+delayed"]),
-        (["calm"], [], []),
+        (["baseline"], [], []),
     ],
 )
 def test_drills_and_scenarios_are_chosen_and_skipped_by_name(only, skip, expected):
@@ -159,7 +159,7 @@ def test_skipping_a_drill_of_one_service_leaves_its_fault_to_the_others():
     [
         (["zombi"], [], "Did you mean zombie"),
         ([], ["zombi"], "Did you mean zombie"),
-        ([], ["calm"], "cannot be skipped"),
+        ([], ["baseline"], "cannot be skipped"),
         (["cache.1+reset"], [], "Unknown moment 'cache.1' in .*A call to cache needs a link"),
         (["comit+reset"], [], "Unknown moment 'comit' in .*Did you mean commit"),
         (["db.0+reset"], [], r"Unknown moment 'db.0' in .*Did you mean db.1\?$"),

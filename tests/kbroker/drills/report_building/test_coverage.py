@@ -88,7 +88,7 @@ def test_the_summary_says_how_much_of_each_part_of_the_search_was_tried():
     report = DrillReport(
         command=["x"],
         is_service=True,
-        drills=[outcomes.drill("calm"), outcomes.drill("db.1+reset")],
+        drills=[outcomes.drill("baseline"), outcomes.drill("db.1+reset")],
         untried=list(names[1:]),
         parts=part_results(scenarios, scenarios[:1]),
         order=7,

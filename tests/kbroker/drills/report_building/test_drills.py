@@ -65,7 +65,7 @@ def report_of(*results, untried=()):
         ),
         ([], "untried: the budget left no time for it"),
         (
-            [Verdict(observed(), [replace(checked("repeated", "note"), count=2)])] * 3,
+            [Verdict(observed(), [replace(checked("duplicated", "note"), count=2)])] * 3,
             "ok 6 duplicates, as at-least-once allows",
         ),
     ],
@@ -234,7 +234,7 @@ def test_a_history_is_called_necessary_only_if_each_repeat_has_failed(failures, 
 
 
 def test_the_story_of_a_history_marks_the_earlier_round_as_the_fault():
-    story = [StoryLine(time=1.0, text="instance 1 got SIGTERM", is_trouble=True)]
+    story = [StoryLine(time=1.0, text="instance 1 got SIGTERM", is_fault=True)]
     history = [scenario("db.1+reset"), scenario("idle+sigterm")]
     failed = replace(CONFIRMED, findings=[replace(LOST, story=story)], history=history)
     (finding,) = result_of("db.1+reset", [failed]).findings

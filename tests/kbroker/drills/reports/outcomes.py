@@ -5,7 +5,6 @@ from xml.etree import ElementTree
 
 from kbroker.drills.bug_grouping import bugs_in
 from kbroker.drills.faults.names import split_service
-from kbroker.drills.old_words import printed
 from kbroker.drills.report_types import (
     DrillFinding,
     DrillReport,
@@ -33,10 +32,10 @@ def drill(name, *findings, **fields):
     usual = {
         "result": result,
         "reason": "",
-        "trouble": f"Fault of {printed(name)}.",
+        "fault": f"Fault of {name}.",
         "questions": [],
     }
-    usual |= {"troubles": [], "unchecked": [], "repeat": f"again {name}", "seconds": 1.5}
+    usual |= {"faults": [], "unchecked": [], "repeat": f"again {name}", "seconds": 1.5}
     return DrillResult(name=name, findings=list(findings), **usual | fields)
 
 
@@ -74,13 +73,13 @@ def report_with(text):
     """Return a report that has `text` in every field of text, and in every kind of result."""
     words = dict.fromkeys(("message", "cause", "fix"), text) | {"results": [text]}
     findings = [finding(rule, **words) for rule in ("stuck", text)]
-    story = [StoryLine(time=1.0, text=text, is_trouble=True), StoryLine(time=None, text=text)]
+    story = [StoryLine(time=1.0, text=text, is_fault=True), StoryLine(time=None, text=text)]
     findings.append(finding("lost", headline=text, story=story, **words))
     warning = finding(text, "warning", **words)
-    fields = dict.fromkeys(("reason", "trouble", "repeat", "output"), text)
-    fields |= {"troubles": [text], "unchecked": [text], "questions": ["loss"]}
-    fields["timeline"] = [moment(0, "trouble", text, None, text), moment(1, "write", text, text)]
-    fields["cells"] = [scenario(f"{text}+reset", "failed")]
+    fields = dict.fromkeys(("reason", "fault", "repeat", "output"), text)
+    fields |= {"faults": [text], "unchecked": [text], "questions": ["loss"]}
+    fields["timeline"] = [moment(0, "fault", text, None, text), moment(1, "write", text, text)]
+    fields["scenarios"] = [scenario(f"{text}+reset", "failed")]
     return report(
         drill(f"a{text}", *findings, warning, **fields),
         drill(f"b{text}", *findings, **fields),

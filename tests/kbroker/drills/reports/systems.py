@@ -49,14 +49,14 @@ SHAPES = {
     ],
 }
 CHARGED_TWICE = finding(
-    "repeated",
+    "duplicated",
     service="payments",
     sources=["payments:results"],
-    repeated_in=["placed"],
+    duplicated_in=["placed"],
     headline="o17 was charged twice.",
     story=[
         StoryLine(time=0.2, text="orders: wrote it to placed"),
-        StoryLine(time=0.3, text="orders: was killed", is_trouble=True),
+        StoryLine(time=0.3, text="orders: was killed", is_fault=True),
         StoryLine(time=1.4, text="orders: wrote it to placed again, as it may"),
         StoryLine(time=1.5, text="payments: fetched it again"),
     ],
@@ -66,7 +66,7 @@ TIMELINE = [
     moment(0.2, "fetch", actor="payments: app"),
     moment(0.25, "commit", actor="shipping: app"),
     moment(0.3, "process", "SIGKILL", actor="orders: instance 1"),
-    moment(0.35, "trouble", "the commit is reset", actor="kbroker"),
+    moment(0.35, "fault", "the commit is reset", actor="kbroker"),
     moment(0.4, "write", actor="orders: app"),
     moment(0.5, "fetch", actor="payments: app"),
     moment(0.6, "fetch", actor="shipping: app"),
@@ -74,7 +74,7 @@ TIMELINE = [
 
 
 def failed(scenario, *findings):
-    return drill(scenario, *findings, cells=scenarios(failed=scenario), timeline=TIMELINE)
+    return drill(scenario, *findings, scenarios=scenarios(failed=scenario), timeline=TIMELINE)
 
 
 def system(*drills, services=SHOP, **fields):

@@ -14,13 +14,15 @@ from kbroker.drills.wording import conclusion
 
 from .outcomes import drill, finding, page_of, report, scenarios, styled, unwrapped, words
 
-CRASH = EssentialResult(name="a crash", cells=["commit+sigkill"], state="happened")
-DEPLOYMENT = EssentialResult(name="a deployment", cells=["busy+sigterm"], state="happened")
-PASSED = drill("some", cells=scenarios(ok="commit+sigkill write+reset", not_reached="db.1+reset"))
+CRASH = EssentialResult(name="a crash", scenarios=["commit+sigkill"], state="happened")
+DEPLOYMENT = EssentialResult(name="a deployment", scenarios=["busy+sigterm"], state="happened")
+PASSED = drill(
+    "some", scenarios=scenarios(ok="commit+sigkill write+reset", not_reached="db.1+reset")
+)
 
 
 def run(*essential, drills=(PASSED,)):
-    return replace(report(drill("calm"), *drills, is_service=True), essential=list(essential))
+    return replace(report(drill("baseline"), *drills, is_service=True), essential=list(essential))
 
 
 def headline(outcome):
@@ -28,7 +30,9 @@ def headline(outcome):
 
 
 def test_every_file_says_what_a_green_result_covers():
-    kept = EssentialResult(name="db.2+down", cells=["db.2+down"], state="happened", is_kept=True)
+    kept = EssentialResult(
+        name="db.2+down", scenarios=["db.2+down"], state="happened", is_kept=True
+    )
     outcome = run(CRASH, DEPLOYMENT, replace(CRASH, state="not applicable"), kept)
     sentence = (
         "This result covers the 2 essential faults that this service can meet, 1 kept failure "
@@ -51,8 +55,8 @@ def test_the_headline_is_not_green_while_an_essential_fault_is_missing(state):
 
 
 def test_a_chosen_scenario_is_covered_although_the_rest_of_its_essential_fault_is_skipped():
-    crash = replace(CRASH, cells=["commit+sigkill", "due-commit+sigkill"], state="skipped")
-    chosen = drill("commit+sigkill", cells=scenarios(ok="commit+sigkill"))
+    crash = replace(CRASH, scenarios=["commit+sigkill", "due-commit+sigkill"], state="skipped")
+    chosen = drill("commit+sigkill", scenarios=scenarios(ok="commit+sigkill"))
     outcome = run(crash, replace(DEPLOYMENT, state="skipped"), drills=[chosen])
     assert "  - a crash and a deployment. Run without --only and --skip." in details(outcome)
     assert coverage(outcome) == (

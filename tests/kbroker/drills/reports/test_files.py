@@ -7,11 +7,11 @@ from .outcomes import AWKWARD, cases, drill, finding, missed, moment, report, re
 
 LOST = finding("lost", results=["7"])
 REPORT = report(
-    drill("calm", output="noise"),
-    drill("crash", LOST, troubles=["killed"], output="last words", timeline=[moment(2, "fetch")]),
+    drill("baseline", output="noise"),
+    drill("crash", LOST, faults=["killed"], output="last words", timeline=[moment(2, "fetch")]),
     drill("again", LOST, finding("stuck"), reason="it lost one"),
     missed("aborted"),
-    drill("zombie", finding("repeated", "note"), reason="2 repeats", unchecked=["a gap"]),
+    drill("zombie", finding("duplicated", "note"), reason="2 repeats", unchecked=["a gap"]),
 )
 
 
@@ -85,7 +85,7 @@ def test_a_junit_failure_without_a_finding_is_still_a_failure():
 
 def test_a_junit_case_that_passed_mentions_its_duplicates_and_gaps():
     text = cases(REPORT)["zombie"][0].text
-    assert text.startswith("2 repeats\nNote in zombie:\n  duplicated: harm of repeated")
+    assert text.startswith("2 repeats\nNote in zombie:\n  duplicated: harm of duplicated")
     assert text.endswith("Not checked: a gap")
 
 

@@ -28,13 +28,13 @@ def marks_of(*drills, untried=""):
 
 
 def test_a_report_without_scenarios_has_no_grid():
-    assert not styled(page_of(report(drill("calm"), drill("a"))), "grid")
+    assert not styled(page_of(report(drill("baseline"), drill("a"))), "grid")
 
 
 def test_each_outcome_has_its_own_sign_and_a_gap_has_no_mark():
     tried = scenarios(failed="db.2+reset", warning="db.2+down", ok="write+reset")
     tried += scenarios(not_reached="write+refused")
-    (table,) = tables_of(drill("a", LOST, cells=tried), untried="write+down").values()
+    (table,) = tables_of(drill("a", LOST, scenarios=tried), untried="write+down").values()
     assert rows_of(table) == [
         ["", "reset", "refused", "down"],
         ["db.2", "✕", "", "!"],
@@ -58,7 +58,7 @@ def test_each_outcome_has_its_own_sign_and_a_gap_has_no_mark():
     ],
 )
 def test_a_scenario_is_placed_by_its_name(name, caption, row, column):
-    tables = tables_of(drill("a", cells=scenarios(ok=name)))
+    tables = tables_of(drill("a", scenarios=scenarios(ok=name)))
     assert {key: rows_of(each) for key, each in tables.items()} == {
         caption: [["", column], [row, "✓"]]
     }
@@ -82,8 +82,8 @@ def test_rows_are_ordered_by_phase_callee_and_number():
 
 
 def test_a_scenario_of_several_drills_is_counted_once():
-    first = drill("a", cells=scenarios(ok="commit+eviction", untried="write+abortable"))
-    second = drill("b", cells=scenarios(ok="commit+eviction write+reset"))
+    first = drill("a", scenarios=scenarios(ok="commit+eviction", untried="write+abortable"))
+    second = drill("b", scenarios=scenarios(ok="commit+eviction write+reset"))
     page = page_of(report(first, second, untried=["write+abortable"]))
     assert words(styled(page, "legend")[0]) == "✓ 2 ok 1 untried"
     assert len(page.findall(".//td/span")) == 3
@@ -91,8 +91,10 @@ def test_a_scenario_of_several_drills_is_counted_once():
 
 def test_only_a_failed_scenario_links_to_the_failure_with_its_cause():
     own = scenarios(failed="db.2+reset", warning="db.2+down", ok="write+reset")
-    first = drill("a", LOST, cells=own, confirmed_in="db.2+reset")
-    second = drill("b", LOST, cells=scenarios(failed="db.2+reset+sigkill"), same_as="db.2+reset")
+    first = drill("a", LOST, scenarios=own, confirmed_in="db.2+reset")
+    second = drill(
+        "b", LOST, scenarios=scenarios(failed="db.2+reset+sigkill"), same_as="db.2+reset"
+    )
     assert marks_of(second, first) == [
         ("db.2+reset: failed", "#bug-1"),
         ("db.2+down: warning", None),
@@ -103,23 +105,25 @@ def test_only_a_failed_scenario_links_to_the_failure_with_its_cause():
 
 def test_each_scenario_of_a_drill_with_two_bugs_links_to_its_own():
     both = drill(
-        "a", LOST, finding("stuck"), cells=scenarios(failed="write+abortable commit+eviction")
+        "a", LOST, finding("stuck"), scenarios=scenarios(failed="write+abortable commit+eviction")
     )
     outcome = report(both)
-    bugs = [replace(e, cells=[c.name]) for e, c in zip(outcome.bugs, both.scenarios, strict=True)]
+    bugs = [
+        replace(e, scenarios=[c.name]) for e, c in zip(outcome.bugs, both.scenarios, strict=True)
+    ]
     links = page_of(replace(outcome, bugs=bugs)).findall(".//td/a")
     assert [each.get("href") for each in links] == ["#bug-1", "#bug-2"]
 
 
 def test_a_warning_that_fails_its_drill_links_to_the_failure():
-    failed = drill("a", LOST, cells=scenarios(warning="write+split"))
+    failed = drill("a", LOST, scenarios=scenarios(warning="write+split"))
     assert marks_of(failed) == [("write+split: warning", "#bug-1")]
 
 
 def test_drawn_scenarios_are_listed_if_they_were_tried_and_otherwise_only_counted():
     tried = scenarios(failed="write+down:lasts=8s", ok="db.2+reset+trickle")
     untried = ["write+down:lasts=125s", "write+down"]
-    (grid,) = styled(page_of(report(drill("a", LOST, cells=tried), untried=untried)), "grid")
+    (grid,) = styled(page_of(report(drill("a", LOST, scenarios=tried), untried=untried)), "grid")
     assert [e.get("aria-label") for e in styled(grid, "scenario") if e.get("aria-label")] == [
         *("write+down: untried", "write+down:lasts=8s: failed", "db.2+reset+trickle: ok")
     ]

@@ -21,13 +21,13 @@ from .outcomes import (
 
 LOST = finding("lost", count=3, results=["7", "8"])
 REPORT = report(
-    drill("calm"),
+    drill("baseline"),
     drill(
         "crash",
         LOST,
         finding("stored-twice", fix=""),
         finding("x", "warning"),
-        troubles=["killed"],
+        faults=["killed"],
         timeline=work(5),
     ),
     missed("aborted", questions=["order"]),
@@ -61,9 +61,9 @@ def test_the_page_opens_with_the_command_the_conclusion_the_bugs_and_the_six_que
 @pytest.mark.parametrize(
     ("drills", "style"),
     [
-        ([drill("calm"), drill("a"), missed("b")], "ok"),
-        ([drill("calm"), drill("a"), drill("b", LOST)], "failed"),
-        ([drill("calm"), missed("a")], "warning"),
+        ([drill("baseline"), drill("a"), missed("b")], "ok"),
+        ([drill("baseline"), drill("a"), drill("b", LOST)], "failed"),
+        ([drill("baseline"), missed("a")], "warning"),
         ([], "warning"),
     ],
 )
@@ -86,7 +86,7 @@ def test_each_bug_gets_a_section_with_its_errors_timeline_and_command():
 def test_a_failure_opens_with_the_story_of_one_input():
     story = [
         StoryLine(time=2.31, text="fetched from orders-2, offset 17"),
-        StoryLine(time=2.33, text="its call to db was reset", is_trouble=True),
+        StoryLine(time=2.33, text="its call to db was reset", is_fault=True),
         StoryLine(time=None, text="no result came in 40 further rounds"),
     ]
     told = finding("lost", headline="o17 was lost.", story=story, results=["o17"])
@@ -125,8 +125,8 @@ def test_drills_with_one_cause_link_to_its_explanation():
 
 def test_with_a_grid_only_the_baseline_run_the_causes_and_the_warnings_are_listed_in_full_view():
     drills = [
-        drill("calm"),
-        drill("a", cells=scenarios(ok="write+reset")),
+        drill("baseline"),
+        drill("a", scenarios=scenarios(ok="write+reset")),
         drill("b"),
         drill("c", LOST, same_as="d"),
         drill("d", LOST, confirmed_in="d"),
@@ -184,7 +184,7 @@ def test_warnings_and_gaps_have_sections_only_if_there_are_any():
         "Reordering would not fail this run. To change that, add --ordered. a gap "
         '"Fault of aborted": no transaction was made. No action is needed.',
     ]
-    page = page_of(report(drill("calm"), drill("a")))
+    page = page_of(report(drill("baseline"), drill("a")))
     assert [each.text for each in page.findall("body/h2")] == ["All drills"]
 
 

@@ -23,7 +23,7 @@ from .outcomes import drill, finding, moment, report
 
 def published(command, *words, **asked):
     options = Options(command=shlex.split(command), repeat=["kbroker", "drill", *words], **asked)
-    baseline = drill("calm", repeat=repeat_command(options, "calm"))
+    baseline = drill("baseline", repeat=repeat_command(options, "baseline"))
     return Passwords(options, {}).with_hidden_commands(report(baseline, command=options.command))
 
 
@@ -92,7 +92,7 @@ def test_a_password_of_any_option_is_hidden_wherever_it_was_printed(asked):
     text = "login with hunter2 failed"
     lost = finding("lost", message=text, results=[text])
     printed = report(
-        drill("calm", lost, reason=text, output=text, timeline=[moment(1, "process", text)])
+        drill("baseline", lost, reason=text, output=text, timeline=[moment(1, "process", text)])
     )
     got = Passwords(options, {}).hide_in(printed)
     for form in (html_text, json_text, junit_text):
@@ -153,7 +153,7 @@ def test_a_password_that_was_typed_stays_only_in_the_command_for_the_terminal():
 async def test_results_sentences_and_errors_of_a_run_have_no_password(monkeypatch):
     async def drill_service(options, on_result, *_):
         options.on_long_work("with hunter2")
-        on_result(drill("calm", reason="with hunter2"))
+        on_result(drill("baseline", reason="with hunter2"))
         raise UserError("with hunter2")
 
     told = []

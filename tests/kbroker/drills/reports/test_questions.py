@@ -11,7 +11,7 @@ LOSS = {"questions": ["loss"]}
 FAILING = {
     "availability": "stuck partition-without-owner eviction-loop restart-loop stalled-member "
     "producers-fence-each-other",
-    "duplicates": "repeated stored-twice foreign-commit commit-goes-back commit-one-short "
+    "duplicates": "duplicated stored-twice foreign-commit commit-goes-back commit-one-short "
     "aborted-records-read input-outside-transaction risky-setting",
     "loss": "lost write-abandoned commit-past-end commit-before-output reset-skips-records "
     "no-rewind-after-abort offsets-outside-transaction",
@@ -35,7 +35,7 @@ def test_every_rule_of_the_checker_belongs_to_a_question():
 @pytest.mark.parametrize("question", FAILING)
 def test_an_error_fails_the_question_of_its_rule_in_whichever_drill(question):
     for rule in FAILING[question].split():
-        assert having("failed", drill("calm", finding(rule))) == [question], rule
+        assert having("failed", drill("baseline", finding(rule))) == [question], rule
 
 
 @pytest.mark.parametrize(
@@ -61,7 +61,7 @@ def test_each_question_has_a_verdict_with_and_without_a_finding():
     def verdicts(*findings):
         return [each.verdict for each in answers(report(drill("a", *findings, questions=ALL)))]
 
-    rules = "stuck", "repeated", "lost", "reordered", "producer-per-record"
+    rules = "stuck", "duplicated", "lost", "reordered", "producer-per-record"
     assert list(zip(verdicts(), verdicts(*map(finding, rules)), strict=True)) == [
         ("No stall seen", "Stops working"),
         ("No duplicates seen", "Duplicates records"),
@@ -73,7 +73,7 @@ def test_each_question_has_a_verdict_with_and_without_a_finding():
 
 
 def test_only_a_reached_drill_that_asks_a_question_can_acquit():
-    drills = drill("calm", questions=ALL), missed("a", questions=ALL), drill("b", **LOSS)
+    drills = drill("baseline", questions=ALL), missed("a", questions=ALL), drill("b", **LOSS)
     assert having("ok", *drills) == ["loss"]
     assert having("not tested", *drills) == [each for each in ALL if each != "loss"]
     assert answer("loss", *drills).evidence == ["1 drill passed.", "Not reached: a."]
@@ -82,7 +82,7 @@ def test_only_a_reached_drill_that_asks_a_question_can_acquit():
 
 
 def test_a_baseline_run_whose_command_failed_has_tested_nothing():
-    assert having("not tested", drill("calm", finding("command-failed"), questions=ALL)) == ALL
+    assert having("not tested", drill("baseline", finding("command-failed"), questions=ALL)) == ALL
 
 
 def test_one_error_outweighs_all_else():
@@ -115,7 +115,7 @@ def test_a_drill_that_failed_for_another_question_neither_acquits_nor_blames():
 @pytest.mark.parametrize(
     ("rule", "question", "verdict"),
     [
-        ("repeated", "duplicates", "Duplicates, as allowed"),
+        ("duplicated", "duplicates", "Duplicates, as allowed"),
         ("reordered", "order", "Reorders, as allowed"),
     ],
 )
@@ -129,7 +129,7 @@ def test_a_warning_puts_its_question_at_risk_and_hides_no_allowed_duplicates():
     warned = [drill(name, finding("commit-one-short", "warning")) for name in "ab"]
     found = answer("duplicates", *warned)
     assert (found.status, found.verdict) == ("warning", "At risk")
-    found = answer("duplicates", *warned, drill("c", finding("repeated", "note")))
+    found = answer("duplicates", *warned, drill("c", finding("duplicated", "note")))
     assert found.verdict == "Duplicates, as allowed"
     assert found.evidence == ["Happened in c, where it is allowed.", "See commit-one-short below."]
 
@@ -145,7 +145,7 @@ def test_a_note_of_the_checker_changes_no_answer():
 
 
 def test_the_speed_is_the_rate_of_the_backlog_and_is_not_called_ok():
-    drills = drill("calm", records_per_second=0.25), drill("backlog", records_per_second=1840.4)
+    drills = drill("baseline", records_per_second=0.25), drill("backlog", records_per_second=1840.4)
     found = answer("speed", *drills)
     assert (found.status, found.verdict) == ("measured", "1,840 records/s")
     assert found.evidence == ["0.25 records/s in baseline.", "1,840 records/s in backlog."]

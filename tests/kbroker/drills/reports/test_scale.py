@@ -58,9 +58,9 @@ def test_at_most_five_pauses_are_shortened():
         ([KILL], "SIGKILL"),
         ([moment(0.1, "process", "exited", failure="status 1")], "exited"),
         ([moment(0.1, "process", "started")], None),
-        ([moment(0, "trouble", "rule"), moment(0.2, "trouble", "later")], "rule"),
-        ([moment(0, "trouble", "rule"), moment(0.1, "write", "hit", "a timeout")], "hit"),
-        ([moment(0, "trouble", "rule"), KILL], "SIGKILL"),
+        ([moment(0, "fault", "rule"), moment(0.2, "fault", "later")], "rule"),
+        ([moment(0, "fault", "rule"), moment(0.1, "write", "hit", "a timeout")], "hit"),
+        ([moment(0, "fault", "rule"), KILL], "SIGKILL"),
         ([KILL, moment(0.2, "write", "hit", "a timeout")], "SIGKILL"),
         ([KILL, moment(0.1, "write", "hit", "a timeout")], "hit"),
     ],
@@ -85,7 +85,7 @@ def test_the_key_moments_show_how_far_the_application_was_and_where_it_went_on()
 
 
 def test_the_key_moments_have_the_first_four_faults_and_always_the_turn():
-    faults = [moment(at, "trouble") for at in range(9)]
+    faults = [moment(at, "fault") for at in range(9)]
     assert scale_of([*faults, moment(9, "commit", failure="x")]).keys == [0, 1, 2, 3, 9]
     assert scale_of([moment(at, "commit", failure="x") for at in range(9)]).keys == [0, 1, 2, 3]
 
@@ -102,5 +102,5 @@ def test_key_moments_are_moved_apart_and_further_within_a_lane():
 
 
 def test_key_moments_that_are_far_apart_stay_where_they_are():
-    scale = scale_of([moment(0, "fetch"), moment(0.05, "trouble"), moment(0.2, "fetch")])
+    scale = scale_of([moment(0, "fetch"), moment(0.05, "fault"), moment(0.2, "fetch")])
     assert scale.places == pytest.approx([0, 0.25, 1])

@@ -19,7 +19,7 @@ from .systems import CHARGED_TWICE, failed, system
 
 FORMS = [brief, details, junit_text, json_text, html_text]
 SCENARIO = "orders:commit+sigkill"
-CRASH = EssentialResult(name="a crash", cells=[SCENARIO], state="happened")
+CRASH = EssentialResult(name="a crash", scenarios=[SCENARIO], state="happened")
 
 
 @pytest.mark.parametrize("form", FORMS)
@@ -36,7 +36,7 @@ def test_a_drills_line_its_test_case_and_the_json_name_the_service_that_is_to_bl
     assert json.loads(json_text(system(result)))["bugs"][0]["service"] == "payments"
 
 
-@pytest.mark.parametrize("rule", ["repeated", "stored-twice", "command-failed"])
+@pytest.mark.parametrize("rule", ["duplicated", "stored-twice", "command-failed"])
 def test_the_errors_of_two_services_are_two_bugs(rule):
     outcome = system(failed(SCENARIO, CHARGED_TWICE, finding(rule, service="orders")))
     assert [[e.service for e in each.example.findings] for each in outcome.bugs] == [
@@ -54,7 +54,7 @@ def test_the_same_warning_of_two_services_is_shown_for_each(form):
 
 
 def test_a_system_whose_baseline_run_failed_is_shown_without_a_command():
-    outcome = system(drill("calm", finding("command-failed")), services=[])
+    outcome = system(drill("baseline", finding("command-failed")), services=[])
     assert "the system does not work" in bug_title(outcome, 1)
     assert words(page_of(outcome).find("body/header/p")) == "system"
 
@@ -85,7 +85,7 @@ def test_only_the_terminal_shortens_a_long_list_of_what_was_never_hit():
     ],
 )
 def test_a_run_without_a_failure_says_which_services_it_covers(passed, sentence, missed):
-    tried = drill("a", cells=scenarios(ok=passed, not_reached="payments:c+d"))
+    tried = drill("a", scenarios=scenarios(ok=passed, not_reached="payments:c+d"))
     outcome = system(tried, essential=[CRASH])
     assert all(sentence in each(outcome) for each in (junit_text, json_text, html_text))
     assert "that this system can meet" in html_text(outcome)
@@ -102,7 +102,7 @@ def test_many_essential_faults_keep_the_summary_and_the_page_short():
 
 def test_the_grid_has_tables_for_each_service_and_a_row_for_each_aim():
     aimed = "payments:commit@b.1+eviction payments:commit@a+eviction payments:fetch+eviction"
-    drills = failed("orders:write+down", CHARGED_TWICE), drill("a", cells=scenarios(ok=aimed))
+    drills = failed("orders:write+down", CHARGED_TWICE), drill("a", scenarios=scenarios(ok=aimed))
     outcome = system(*drills, untried=["idle+rolling-restart", "orders:write+down:lasts=8s"])
     parts = styled(page_of(outcome), "grid")[0].findall("details")
     assert [(words(each[0]), "open" in each.attrib) for each in parts] == [

@@ -22,8 +22,10 @@ from .outcomes import drill, finding, missed, page_of, report, scenarios, styled
 from .summaries import check_summary, states_in
 
 NAMES = ("at-least-once", "exactly-once", "ordered")
-CRASH = EssentialResult(name="a crash", cells=["commit+sigkill"], state="happened")
-PASSED = drill("crash", cells=scenarios(ok="commit+sigkill write+reset", not_reached="db.1+reset"))
+CRASH = EssentialResult(name="a crash", scenarios=["commit+sigkill"], state="happened")
+PASSED = drill(
+    "crash", scenarios=scenarios(ok="commit+sigkill write+reset", not_reached="db.1+reset")
+)
 
 
 def promise(name="at-least-once", held=100, broken=0, not_checked=None, **fields):
@@ -34,7 +36,7 @@ def promise(name="at-least-once", held=100, broken=0, not_checked=None, **fields
 
 def run(*drills, **fields):
     usual = {"promises": [promise()], "essential": [CRASH]}
-    return replace(report(drill("calm"), *drills, is_service=True), **usual | fields)
+    return replace(report(drill("baseline"), *drills, is_service=True), **usual | fields)
 
 
 def gaps_in(outcome):
@@ -45,7 +47,7 @@ def entry(state):
     fields = {
         "reason": "later",
         "harm": "lost",
-        "cells": ["a+b"],
+        "scenarios": ["a+b"],
         "seen_in": [],
         "passed_in": [],
         "unlisted": [f"db.{n}+lost-response+sigkill" for n in range(5) if state == "still fails"],
@@ -58,24 +60,26 @@ def drills(draw, name, is_service):
     rules = st.sampled_from(["command-failed", *(e for each in RULES.values() for e in each[:3])])
     levels = st.sampled_from(["error", "warning", "warning", "note", "note", "note"])
     findings = draw(st.lists(st.builds(finding, rules, levels), max_size=2))
-    if name == "calm" and draw(st.integers(0, 9)) == 9:
+    if name == "baseline" and draw(st.integers(0, 9)) == 9:
         findings = [finding("command-failed", is_of_setup=True)]
-    elif is_service and name != "calm":
+    elif is_service and name != "baseline":
         findings = [replace(e, accepted_by=[1] * (e.level == "note")) for e in findings]
     unchecked = draw(st.lists(st.integers(1, 120).map(lambda n: "a gap " * n), max_size=3))
     result = drill(name, *findings, unchecked=unchecked)
     if result.result == "ok" and draw(st.booleans()):
         result = replace(result, result="not reached", reason=f"no call came for {name}")
-    if is_service and name != "calm":
+    if is_service and name != "baseline":
         has_warning = result.result == "ok" and any(e.level == "warning" for e in findings)
-        result = replace(result, cells=scenarios(**{result.result: name}), has_warning=has_warning)
+        result = replace(
+            result, scenarios=scenarios(**{result.result: name}), has_warning=has_warning
+        )
     return result
 
 
 @st.composite
 def reports(draw):
     is_service = draw(st.booleans())
-    names = ["calm", *(f"call{at}+reset" for at in range(draw(st.integers(0, 3))))]
+    names = ["baseline", *(f"call{at}+reset" for at in range(draw(st.integers(0, 3))))]
     outcome = report(*(draw(drills(each, is_service)) for each in names), is_service=is_service)
     outcome = replace(outcome, interrupted_by=draw(st.sampled_from([None, None, "SIGTERM"])))
     if not is_service:
@@ -154,7 +158,7 @@ def test_a_promise_that_counts_as_broken_for_some_records_says_why(findings, tex
         ("wrong", "exactly-once", "exactly-once"),
         ("wrong", "at-least-once ordered", "at-least-once ordered"),
         ("wrong", "", "at-least-once"),
-        ("wrong repeated", "exactly-once", "exactly-once"),
+        ("wrong duplicated", "exactly-once", "exactly-once"),
         ("wrong lost", "at-least-once exactly-once", "at-least-once exactly-once"),
         ("stored-twice", "", "exactly-once"),
     ],
@@ -166,7 +170,7 @@ def test_a_bug_breaks_only_the_promises_that_it_concerns(rules, counted, broken)
 
 
 def test_a_loss_in_the_baseline_run_breaks_at_least_once_and_nothing_else():
-    outcome = report(drill("calm", finding("lost")), is_service=True)
+    outcome = report(drill("baseline", finding("lost")), is_service=True)
     assert states_in(outcome) == {"at-least-once": "BROKEN"}
 
 
@@ -186,7 +190,7 @@ def test_a_promise_without_a_checked_result_does_not_count_as_held():
 
 def test_each_reason_why_a_promise_was_not_checked_has_an_explanation():
     texts = {e for name, e in vars(account).items() if name.isupper() and isinstance(e, str)}
-    others = {account.NO_ACTION, account.DUPLICATED, account.HELD, account.BROKEN}
+    others = {account.NO_ACTION, account.HELD, account.BROKEN}
     assert {*EXPLANATIONS} == (texts - others) | {*Exemption}
 
 
@@ -211,25 +215,25 @@ def test_a_scenario_that_does_not_apply_says_whether_the_user_can_do_anything(dr
     ],
 )
 def test_a_suite_has_a_line_for_its_tests_and_one_for_its_clients(rules, tests, clients):
-    outcome = report(drill("calm"), drill("a", *map(finding, rules.split())))
+    outcome = report(drill("baseline"), drill("a", *map(finding, rules.split())))
     assert states_in(outcome) == {"your tests": tests, "Kafka clients": clients}
 
 
 @pytest.mark.parametrize(
     ("drills", "verdict"),
     [
-        ([drill("calm"), drill("a")], "PASSED: tried 1 scenario and found no bug."),
+        ([drill("baseline"), drill("a")], "PASSED: tried 1 scenario and found no bug."),
         (
             [drill("a", finding("x", "warning")), missed("b"), drill("c", finding("lost"))],
             "FAILED: tried 2 scenarios and found 1 bug and 1 warning.",
         ),
         (
-            [drill("calm"), missed("a")],
+            [drill("baseline"), missed("a")],
             "INCONCLUSIVE: nothing failed, but no scenario was tried.",
         ),
         ([], "INCONCLUSIVE: nothing failed, but no scenario was tried."),
         (
-            [drill("calm", finding("lost"))],
+            [drill("baseline", finding("lost"))],
             "FAILED: found 1 bug before any scenario was tried.",
         ),
     ],
@@ -250,7 +254,7 @@ def test_a_baseline_run_that_passes_alone_is_a_success_and_names_the_next_step()
         {"untried": ["a+b"]},
         {"shard": "2/8"},
         {"interrupted_by": "SIGTERM"},
-        {"drills": [missed("calm")]},
+        {"drills": [missed("baseline")]},
         {"promises": [promise(is_unverified=True)]},
     ],
 )
@@ -263,14 +267,16 @@ def test_a_baseline_run_alone_is_no_success_if_more_was_due(change):
     ("result", "reason"), [("not reached", NOTHING_SEEN), ("ok", NO_LAST_ACCOUNT)]
 )
 def test_a_suite_is_told_if_kbroker_has_not_seen_its_requests(result, reason):
-    (item,) = gaps_in(report(drill("calm"), drill("a", result=result, reason=reason)))
+    (item,) = gaps_in(report(drill("baseline"), drill("a", result=result, reason=reason)))
     assert item.removesuffix(".") == f'"Fault of a": {reason}'
     assert not item.endswith("?.")
 
 
 def test_a_fault_that_did_not_happen_is_listed_once_with_what_to_do():
     crash = replace(CRASH, state="not reached", reason="no call came", to_skip="commit+sigkill")
-    drills = [missed(each, cells=scenarios(not_reached=each)) for each in ("commit+sigkill", "a+b")]
+    drills = [
+        missed(each, scenarios=scenarios(not_reached=each)) for each in ("commit+sigkill", "a+b")
+    ]
     assert gaps_in(run(*drills, essential=[crash])) == [
         "a crash: no call came. To pass without it, add --skip commit+sigkill.",
         '"Fault of a+b": no transaction was made. Try again with --only a+b.',
@@ -280,7 +286,7 @@ def test_a_fault_that_did_not_happen_is_listed_once_with_what_to_do():
 def test_a_drill_whose_reason_has_advice_does_not_ask_for_a_rerun():
     reason = "no result shows the key of its record: add that to --results"
     drills = [
-        replace(missed(each, cells=scenarios(not_reached=each)), reason=reason) for each in "ab"
+        replace(missed(each, scenarios=scenarios(not_reached=each)), reason=reason) for each in "ab"
     ]
     assert gaps_in(run(*drills)) == [f'"Fault of a" and 1 other scenario: {reason}.']
 
@@ -337,5 +343,8 @@ def test_the_page_has_all_that_the_summary_has_no_room_for():
     ],
 )
 def test_the_summary_claims_nothing_about_records_without_a_result(findings, broken, text):
-    drills = [drill("calm", finding("no-result", "warning")), replace(PASSED, findings=findings)]
+    drills = [
+        drill("baseline", finding("no-result", "warning")),
+        replace(PASSED, findings=findings),
+    ]
     assert text in "".join(summary_lines(run(drills=drills, promises=[promise(broken=broken)])))

@@ -59,7 +59,7 @@ def test_an_invariant_and_a_topic_that_the_baseline_run_has_not_seen_are_marked_
     assert boxes_of(figure)["invariant: invariant"] == ["invariant", "✕ does not hold"]
     assert boxes_of(figure)["topic: refunds"] == ["refunds", "✕ wrong here"]
     assert "The fault hit the whole system." in words(figure)
-    assert "fault" not in words(beside_bug(drill("calm", wrong)))
+    assert "fault" not in words(beside_bug(drill("baseline", wrong)))
 
 
 def test_the_text_says_all_that_is_drawn():
@@ -72,7 +72,7 @@ def test_the_text_says_all_that_is_drawn():
 
 def test_topics_with_the_same_writers_and_readers_share_a_box_unless_they_are_marked():
     services = [service("a", writes="t1 t2 t3 t4 t5 t6"), service("b", "t1 t2 t3 t4 t5 t6")]
-    figure = beside_bug(drill("calm", finding("lost", sources=["t6"])), services=services)
+    figure = beside_bug(drill("baseline", finding("lost", sources=["t6"])), services=services)
     assert list(boxes_of(figure).values())[2:] == [
         ["t6", "✕ lost here"],
         ["t1", "t2", "t3", "and 2 more"],
@@ -99,7 +99,7 @@ def test_long_names_keep_their_ends():
 def test_users_names_stay_text():
     lists = dict.fromkeys(("reads", "writes", "links"), (AWKWARD,))
     services = [replace(SHOP[1], name=AWKWARD, **lists), replace(SHOP[0], calls=[AWKWARD])]
-    lost = finding("lost", service=AWKWARD, sources=[AWKWARD], repeated_in=[f"{AWKWARD}2"])
+    lost = finding("lost", service=AWKWARD, sources=[AWKWARD], duplicated_in=[f"{AWKWARD}2"])
     outcome = system(failed("orders:commit+sigkill", lost), services=services, never_hit=[AWKWARD])
     page = page_of(outcome)
     assert page.find(".//script") is None

@@ -12,7 +12,7 @@ from kbroker.drills.wording import conclusion
 from .outcomes import AWKWARD, drill, finding, missed, report, report_with
 
 LOST = finding("lost", count=2, results=["7", "8"])
-DUPLICATED = finding("repeated", "note")
+DUPLICATED = finding("duplicated", "note")
 
 
 def above_summary(text):
@@ -22,14 +22,14 @@ def above_summary(text):
 @pytest.mark.parametrize(
     ("result", "expected"),
     [
-        (drill("calm"), "baseline            ok"),
-        (drill("calm", reason="84 records/s"), "baseline            ok      84 records/s"),
+        (drill("baseline"), "baseline            ok"),
+        (drill("baseline", reason="84 records/s"), "baseline            ok      84 records/s"),
         (drill("eviction", LOST, reason="it broke"), "eviction            FAILED  it broke"),
         (drill("a", DUPLICATED, LOST, finding("stuck")), f"{'a':20}FAILED  lost: harm of lost"),
         (missed("aborted"), "aborted             not reached: no transaction was made"),
         (drill("aborted", result="not reached"), "aborted             not reached"),
         (drill("a-name-beyond-the-column"), "a-name-beyond-the-column ok"),
-        (drill("a", DUPLICATED), f"{'a':20}ok      duplicated: harm of repeated"),
+        (drill("a", DUPLICATED), f"{'a':20}ok      duplicated: harm of duplicated"),
         (drill("a", finding("x", "warning"), finding("y", "note")), f"{'a':20}ok      1 warning"),
         (drill("a", finding("lost", "warning")), f"{'a':20}ok      warning: lost: harm of lost"),
         (drill("a", finding("x", "warning"), reason="x: y"), f"{'a':20}ok      warning: x: y"),
@@ -52,7 +52,7 @@ def test_the_longest_name_of_a_drill_fits_its_column():
 
 def test_a_line_leaves_out_the_warnings_of_the_baseline_run():
     old, new = finding("old", "warning"), finding("new", "warning")
-    baseline = drill("calm", old, reason="old: x")
+    baseline = drill("baseline", old, reason="old: x")
     assert line(drill("a", old, reason="old: x"), baseline) == f"{'a':20}ok"
     assert line(drill("a", old, new, reason="old: x"), baseline).endswith(
         "warning: new: harm of new"
@@ -63,8 +63,8 @@ def test_a_line_leaves_out_the_warnings_of_the_baseline_run():
 
 def test_a_failure_names_its_results_mistake_fix_faults_and_command():
     twice = finding("stored-twice", count=3)
-    failed = drill("crash", LOST, twice, troubles=["a member was evicted"], output="noise")
-    assert above_summary(details(report(drill("calm"), failed, missed("aborted")))) == [
+    failed = drill("crash", LOST, twice, faults=["a member was evicted"], output="noise")
+    assert above_summary(details(report(drill("baseline"), failed, missed("aborted")))) == [
         "Bug 1 of 2: records are lost",
         "crash FAILED. Fault of crash.",
         "  lost: harm of lost",
@@ -92,7 +92,7 @@ def test_a_failure_names_its_results_mistake_fix_faults_and_command():
 def test_a_terminal_gets_whole_words_and_whole_lines_to_paste(form, columns):
     long = " ".join(["an at-least-once service"] * 9)
     lost = finding("lost", cause=long, headline=long, story=[StoryLine(time=0.5, text=long)])
-    outcome = report(drill("a", lost, trouble=long, repeat=long))
+    outcome = report(drill("a", lost, fault=long, repeat=long))
     outcome = replace(outcome, bugs=[replace(outcome.bugs[0], to_keep=f'key = "{long}"')])
     text = form(outcome, columns=columns)
     lines = text.split("\n")
@@ -143,7 +143,7 @@ def test_only_the_same_mistake_is_the_same_bug(first, second, is_same):
 
 
 def test_a_new_mistake_beside_a_known_one_is_explained_with_its_faults():
-    text = details(report(drill("a", LOST), drill("b", LOST, finding("x"), troubles=["evicted"])))
+    text = details(report(drill("a", LOST), drill("b", LOST, finding("x"), faults=["evicted"])))
     assert (text.count("fix of lost"), text.count("fix of x"), text.count("evicted")) == (1, 1, 1)
 
 
@@ -158,7 +158,7 @@ def test_only_the_first_four_new_failures_show_their_output():
 def test_long_lists_and_texts_are_cut_but_never_the_command():
     many = [f"entry {at}" for at in range(20)]
     lost = finding("lost", count=3000, results=["r" * 999, *many], message="m" * 9999)
-    failed = drill("a", lost, troubles=many, repeat="c" * 5000)
+    failed = drill("a", lost, faults=many, repeat="c" * 5000)
     lines = details(report(failed)).split("\n")
     assert [each for each in lines if each.endswith(" more")] == [
         "    and 2,995 more",
@@ -195,21 +195,21 @@ def test_warnings_beyond_eight_are_counted():
 @pytest.mark.parametrize(
     ("drills", "expected"),
     [
-        ([drill("calm"), drill("a")], "1 drill: 1 ok, 0 failed, 0 not reached."),
+        ([drill("baseline"), drill("a")], "1 drill: 1 ok, 0 failed, 0 not reached."),
         (
             [drill("a"), *map(missed, "bcd"), drill("e", LOST), drill("f", LOST)],
             "6 drills: 1 ok, 2 failed, 3 not reached.",
         ),
         (
-            [drill("calm"), missed("a"), missed("b")],
+            [drill("baseline"), missed("a"), missed("b")],
             "Nothing was tested, since no drill was reached: 0 ok, 0 failed, 2 not reached.",
         ),
-        ([drill("calm")], "The baseline run works, but no drill was run."),
-        ([missed("calm")], "Nothing was tested: no drill was run."),
+        ([drill("baseline")], "The baseline run works, but no drill was run."),
+        ([missed("baseline")], "Nothing was tested: no drill was run."),
         ([], "Nothing was tested: no drill was run."),
-        ([drill("calm", LOST)], "The baseline run failed, so no drill was run."),
+        ([drill("baseline", LOST)], "The baseline run failed, so no drill was run."),
         (
-            [drill("calm", LOST), missed("a")],
+            [drill("baseline", LOST), missed("a")],
             "The baseline run failed. 1 drill: 0 ok, 0 failed, 1 not reached.",
         ),
     ],
@@ -229,7 +229,7 @@ def test_users_text_cannot_control_the_terminal_or_add_lines():
 
 STORY = [
     StoryLine(time=2.31, text="fetched from orders-2, offset 17"),
-    StoryLine(time=12.333, text="its call to db was reset", is_trouble=True),
+    StoryLine(time=12.333, text="its call to db was reset", is_fault=True),
     StoryLine(time=None, text="no result came\nin 40 further rounds"),
 ]
 
@@ -250,7 +250,7 @@ def test_a_failure_opens_with_its_story_and_the_mistake_follows():
 def test_the_brief_form_sums_up_all_but_the_bugs():
     warnings = [finding(f"x{at}", "warning") for at in range(5)]
     warned = drill("a", *warnings, DUPLICATED)
-    outcome = report(drill("calm", reason="3 gave 3"), warned, drill("b", LOST), missed("c"))
+    outcome = report(drill("baseline", reason="3 gave 3"), warned, drill("b", LOST), missed("c"))
     assert above_summary(brief(outcome)) == [
         "Bug 1 of 1: records are lost",
         "b FAILED. Fault of b.",
@@ -267,7 +267,7 @@ def test_the_brief_form_sums_up_all_but_the_bugs():
 
 
 def test_the_brief_form_says_why_the_baseline_run_has_shown_nothing():
-    assert "  - The baseline run: no transaction was made.\n" in brief(report(missed("calm")))
+    assert "  - The baseline run: no transaction was made.\n" in brief(report(missed("baseline")))
 
 
 @pytest.mark.parametrize("form", [brief, details, html_text, junit_text])

@@ -30,7 +30,7 @@ def test_fetches_writes_and_commits_always_have_a_lane_and_other_kinds_when_need
         return list(map(words, styled(drawn([moment(0, each) for each in kinds]), "lane-name")))
 
     assert lanes("fetch") == ["fetches", "writes", "commits"]
-    others = lanes("trouble", "process", "group", "transaction")[3:]
+    others = lanes("fault", "process", "group", "transaction")[3:]
     assert others == ["transactions", "group", "process", "fault"]
 
 
@@ -89,7 +89,7 @@ def test_a_timeline_without_fault_marks_nothing():
 
 
 def test_many_faults_get_only_twelve_lines():
-    assert len(styled(drawn([moment(at, "trouble") for at in range(99)]), "blow")) == 12
+    assert len(styled(drawn([moment(at, "fault") for at in range(99)]), "blow")) == 12
 
 
 def test_a_pause_is_shaded_and_has_its_length():

@@ -13,11 +13,11 @@ UNTRIED = drill(
     "zombie",
     result="not reached",
     reason="no time",
-    cells=scenarios(untried="a+freeze"),
+    scenarios=scenarios(untried="a+freeze"),
     **ASKING,
 )
 REPORT = report(
-    drill("calm"), missed("aborted", **ASKING), UNTRIED, is_service=True, untried=["a+freeze"]
+    drill("baseline"), missed("aborted", **ASKING), UNTRIED, is_service=True, untried=["a+freeze"]
 )
 
 

@@ -145,4 +145,4 @@ def failed(verdicts):
 
 
 def accepting(*scenarios):
-    return [Accepted(reason="known", harm="lost", cells=list(scenarios))]
+    return [Accepted(reason="known", harm="lost", scenarios=list(scenarios))]

@@ -198,7 +198,7 @@ async def test_a_scenario_that_passes_is_repeated_until_luck_is_unlikely(
     def race(_):
         return {} if len(run.world.starts) == fails_at else None
 
-    entry = Accepted(reason="r", harm="lost", cells=["write+reset"], frequency=frequency)
+    entry = Accepted(reason="r", harm="lost", scenarios=["write+reset"], frequency=frequency)
     report = await run(entry.scenarios, race, accepted=[entry])
     assert (report.accepted[0].state, len(run.world.starts)) == (state, starts)
     assert not report.has_failed
@@ -214,7 +214,7 @@ async def test_a_failure_is_gone_only_once_each_aim_of_its_scenario_has_passed_o
     autojump_clock, run
 ):
     names = ["commit@audit+eviction", "commit@billing+eviction"]
-    entry = Accepted(reason="r", harm="lost", cells=["commit+eviction"], frequency="3 of 3")
+    entry = Accepted(reason="r", harm="lost", scenarios=["commit+eviction"], frequency="3 of 3")
     report = await run(names, lambda _: None, accepted=[entry])
     rounds = [name for start in run.world.starts for name in start]
     assert (report.accepted[0].state, *map(rounds.count, names)) == ("no longer fails", 3, 3)

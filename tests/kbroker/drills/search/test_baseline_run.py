@@ -15,6 +15,7 @@ from kbroker.drills.judge.inputs import BaselineRound
 from kbroker.drills.plan.fixed import fixed_part
 from kbroker.drills.plan.waiting import limits_of
 from kbroker.drills.search import baseline_run
+from kbroker.drills.search.baseline_run import BaselineRunner
 from kbroker.drills.seed.inputs import Template
 from kbroker.harness.control.seed import Seed
 from tests.kbroker.drills.readers import OTHER, group
@@ -33,7 +34,7 @@ from tests.kbroker.drills.samples import (
 WITH_IDS, WITHOUT_IDS = b"999271828", b"v"
 
 
-class Rounds:
+class Rounds(BaselineRunner):
     """Stands in for the live services. The service copies each of three orders."""
 
     def __init__(self):
@@ -44,22 +45,22 @@ class Rounds:
         self._held = []
         self.are_late = False
 
-    async def _are_results_late(self, failed):
+    async def are_results_late(self, system, failed):
         return self.are_late
 
     @asynccontextmanager
-    async def start_system(self, system, usage=None):
+    async def start(self, system, usage=None):
         self.system = replace(system, profile=replace(system.profile, has_state=self.has_state))
         self.ledger = Ledger(system.template.ids if system.can_share_start else None)
         yield self
 
-    async def _at_once(self, live):
+    async def at_once(self, live):
         return self._run_round("at once")
 
-    async def _in_portions(self, live, first):
+    async def in_portions(self, live, first):
         return self._run_round("in portions")
 
-    async def _stop(self, live, rounds):
+    async def stop(self, live, rounds):
         self._show()
         return rounds
 
@@ -78,16 +79,13 @@ class Rounds:
 
 
 @pytest.fixture
-def rounds(monkeypatch):
-    made = Rounds()
-    for name in ("start_system", "_at_once", "_in_portions", "_stop", "_are_results_late"):
-        monkeypatch.setattr(baseline_run, name, getattr(made, name))
-    return made
+def rounds():
+    return Rounds()
 
 
-async def run(value, **asked):
+async def run(rounds, value, **asked):
     template = Template(Seed([], {"in": [given(value=value)] * 3}), None)
-    return await baseline_run.baseline_run(replace(options(), **asked), template)
+    return await baseline_run.baseline_run(replace(options(), **asked), template, rounds)
 
 
 @pytest.mark.parametrize(("invariant", "count"), [(None, 0), ("true", 1)])
@@ -95,7 +93,7 @@ async def test_harm_that_the_drills_would_not_notice_is_told_before_the_baseline
     rounds, invariant, count
 ):
     told = []
-    await run(WITH_IDS, invariant=invariant, on_long_work=told.append)
+    await run(rounds, WITH_IDS, invariant=invariant, on_long_work=told.append)
     assert sum(each.startswith("Not checked: A changed value in out.") for each in told) == count
 
 
@@ -112,15 +110,15 @@ async def test_results_of_one_input_key_keep_their_order_only_in_one_partition(
     rounds, key_of, partitions, rules
 ):
     rounds.results_of = spread(key_of, partitions)
-    verdict, _ = await run(WITH_IDS, is_ordered=True)
+    verdict, _ = await run(rounds, WITH_IDS, is_ordered=True)
     assert [each.rule for each in verdict.errors] == rules
     assert all(("without a key" in e.cause) == (key_of("1") is None) for e in verdict.errors)
-    assert (await run(WITH_IDS))[0].findings == []
+    assert (await run(rounds, WITH_IDS))[0].findings == []
 
 
 async def test_an_order_that_cannot_be_checked_is_an_error(rounds):
     rounds.results_of = lambda _, values: lines(*values)
-    (error,) = (await run(WITH_IDS, is_ordered=True))[0].errors
+    (error,) = (await run(rounds, WITH_IDS, is_ordered=True))[0].errors
     assert error.message.startswith("--ordered cannot be checked")
 
 
@@ -137,15 +135,15 @@ async def test_an_order_that_cannot_be_checked_is_an_error(rounds):
 async def test_a_baseline_run_that_fails_names_a_placeholder_that_was_left_as_text(
     rounds, asked, named
 ):
-    assert (await run(WITH_IDS, **asked))[0].findings == []
+    assert (await run(rounds, WITH_IDS, **asked))[0].findings == []
     rounds.results_of = lambda *_: []
-    (error,) = (await run(WITH_IDS, **asked))[0].errors
+    (error,) = (await run(rounds, WITH_IDS, **asked))[0].errors
     assert f"{named} was left as text" in error.message if named else "{" not in error.message
 
 
 @pytest.mark.parametrize("value", [WITH_IDS, WITHOUT_IDS])
 async def test_rounds_share_a_start_only_if_the_seed_has_ids(rounds, value):
-    verdict, system = await run(value)
+    verdict, system = await run(rounds, value)
     assert (verdict.findings, system.can_share_start) == ([], value == WITH_IDS)
 
 
@@ -153,7 +151,7 @@ async def test_rounds_share_a_start_only_if_the_seed_has_ids(rounds, value):
 @pytest.mark.parametrize("kind", ["at once", "in portions"])
 async def test_a_failure_in_either_baseline_round_fails_the_run(rounds, value, kind):
     rounds.findings[kind] = [checked("commit-past-end")]
-    verdict, system = await run(value)
+    verdict, system = await run(rounds, value)
     assert ([each.rule for each in verdict.errors], system.expected_results) == (
         ["commit-past-end"],
         None,
@@ -162,7 +160,7 @@ async def test_a_failure_in_either_baseline_round_fails_the_run(rounds, value, k
 
 async def test_results_that_appear_only_at_the_stop_need_a_new_start_for_each_round(rounds):
     rounds.shows_results_late = True
-    verdict, system = await run(WITH_IDS)
+    verdict, system = await run(rounds, WITH_IDS)
     assert (verdict.findings, system.can_share_start) == ([], False)
     assert "only when the service had stopped" in verdict.observed.transcript.unchecked[-1]
 
@@ -178,14 +176,14 @@ async def test_outcomes_that_differ_in_three_rounds_fail_without_a_third_start(
         return [record(e, topic="declined" if n == at else "out") for n, e in enumerate(values)]
 
     rounds.results_of = results_of
-    verdict, _ = await run(WITH_IDS)
+    verdict, _ = await run(rounds, WITH_IDS)
     assert ["--invariant" in each.fix for each in verdict.errors] == [True] * is_failed
     assert len(rounds.kinds) == len(declined)
 
 
 async def test_a_service_that_has_results_only_for_later_input_has_lost_the_first(rounds):
     rounds.results_of = lambda kind, values: map(record, values if kind == "in portions" else [])
-    verdict, system = await run(WITH_IDS)
+    verdict, system = await run(rounds, WITH_IDS)
     (lost,) = verdict.errors
     assert (lost.rule, lost.count, system.expected_results) == ("lost", 3, None)
     assert lost.message.startswith("The service committed its first 3 records without any result")
@@ -202,7 +200,7 @@ async def test_missing_results_get_another_attempt_only_if_late_ones_were_seen(
         return map(record, values if is_whole else values[:early])
 
     rounds.results_of, rounds.are_late = results_of, are_late
-    verdict, _ = await run(value)
+    verdict, _ = await run(rounds, value)
     assert bool(verdict.errors) is not are_late
 
 
@@ -214,7 +212,7 @@ async def test_a_pass_with_few_results_without_ids_says_that_late_ones_are_not_t
     rounds, value, count, is_told
 ):
     rounds.results_of = lambda _, values: map(record, values[:count])
-    verdict, _ = await run(value)
+    verdict, _ = await run(rounds, value)
     assert not verdict.errors
     assert (baseline_run.MAY_BE_PARTIAL in verdict.observed.transcript.unchecked[:1]) is is_told
 
@@ -224,7 +222,7 @@ async def test_a_service_without_results_gets_a_second_round_only_if_it_commits(
     rounds, commits, count
 ):
     rounds.results_of, rounds.commits = lambda *_: [], commits
-    verdict, _ = await run(WITH_IDS)
+    verdict, _ = await run(rounds, WITH_IDS)
     (failure,) = verdict.errors
     assert ("but had no result" in failure.message, len(rounds.kinds)) == (True, count)
 
@@ -233,24 +231,22 @@ async def test_a_service_without_results_gets_a_second_round_only_if_it_commits(
 async def test_other_updates_of_a_key_are_allowed_only_to_a_service_with_state(rounds, has_state):
     updates = {"at once": ["1", "2", "9"], "in portions": ["1", "4", "5", "9"]}
     rounds.has_state, rounds.results_of = has_state, lambda kind, _: map(record, updates[kind])
-    verdict, _ = await run(WITHOUT_IDS)
+    verdict, _ = await run(rounds, WITHOUT_IDS)
     assert bool(verdict.errors) is not has_state
 
 
 @pytest.mark.parametrize("value", [WITH_IDS, WITHOUT_IDS])
 @pytest.mark.parametrize("waiting_helps", [True, False])
-async def test_a_consumer_that_joins_late_is_awaited_or_fails_the_run(
-    rounds, monkeypatch, value, waiting_helps
-):
+async def test_a_consumer_that_joins_late_is_awaited_or_fails_the_run(rounds, value, waiting_helps):
     async def at_once(live):
-        found = await rounds._at_once(live)
+        found = await Rounds.at_once(rounds, live)
         if live.system.profile.awaited and waiting_helps:
             return found
         live.system = replace(live.system, profile=profile(awaited={("orders", 0)}))
         return replace(found, skipped_topics=["orders"])
 
-    monkeypatch.setattr(baseline_run, "_at_once", at_once)
-    verdict, system = await run(value)
+    rounds.at_once = at_once
+    verdict, system = await run(rounds, value)
     assert system.profile.awaited == {("orders", 0)}
     messages = ["read orders at its end" in each.message for each in verdict.errors]
     assert messages == ([] if waiting_helps else [True])
@@ -272,7 +268,7 @@ async def test_after_a_round_without_results_the_next_one_waits_for_results_beyo
                 add(late.pop())
 
     committed_s, system.on_look = [], show_results_a_second_after_the_last_commit
-    assert len((await baseline_run._in_portions(live, first)).outputs) == ORDERS
+    assert len((await BaselineRunner().in_portions(live, first)).outputs) == ORDERS
 
 
 def with_outbox(period_s, **changes):
@@ -303,13 +299,13 @@ async def test_the_second_round_waits_for_as_many_results_as_the_first_has_by_th
     live = with_outbox(3)
     first = await first_round(live)
     assert len(first.outputs) == 3
-    second = await baseline_run._in_portions(live, first)
+    second = await BaselineRunner().in_portions(live, first)
     assert len(first.outputs) == len(second.outputs) == ORDERS
 
 
 @pytest.mark.parametrize(("period_s", "are_late"), [(12, True), (100, False)])
 async def test_results_count_as_late_only_if_one_comes_within_the_limit(
-    autojump_clock, monkeypatch, period_s, are_late
+    autojump_clock, period_s, are_late
 ):
     async def stop(may_hurry):
         await trio.lowlevel.checkpoint()
@@ -317,10 +313,9 @@ async def test_results_count_as_late_only_if_one_comes_within_the_limit(
     failed = [await first_round(with_outbox(period_s))]
     live = with_outbox(period_s)
     live.stop = stop
-    monkeypatch.setattr(baseline_run, "start_system", lambda _: nullcontext(live))
-    monkeypatch.setattr(baseline_run, "_at_once", first_round)
-    attempt = baseline_run._Attempt(None, live.system, failed)
-    assert await baseline_run._are_results_late(attempt) is are_late
+    runner = BaselineRunner()
+    runner.start, runner.at_once = lambda _: nullcontext(live), first_round
+    assert await runner.are_results_late(live.system, failed) is are_late
 
 
 async def test_a_round_waits_longer_once_results_are_known_to_be_late(autojump_clock):
@@ -335,7 +330,7 @@ async def test_a_failure_of_the_results_command_at_the_stop_is_given_to_both_rou
     live = Scripted().live
     live.stop = stop
     both = [BaselineRound(observed=Observations(), page=live.open_page()) for _ in range(2)]
-    stopped = await baseline_run._stop(live, both)
+    stopped = await BaselineRunner().stop(live, both)
     assert [each.observed.results_failures[""] for each in stopped] == ["exited with status 1"] * 2
 
 
@@ -347,7 +342,7 @@ async def test_a_commit_that_only_the_second_round_has_met_is_no_moment_for_a_fa
     live, summary = system.live, RoundSummary((), commits=first_commits)
     system.on_look = lambda: live.round.calls.update([Site.COMMIT])
     page = Page(live.system.template.copy({"in": 1}))
-    await baseline_run._in_portions(
+    await BaselineRunner().in_portions(
         live, BaselineRound(observed=round_with(summary=summary), page=page)
     )
     essential = [
@@ -373,4 +368,4 @@ async def test_a_baseline_round_ends_beside_a_busy_group_that_never_commits(auto
 
     live.watch.look_at_brokers = look_beside_a_health_check
     with trio.fail_after(200):
-        assert (await baseline_run._in_portions(live, first)).observed.end == "finished"
+        assert (await BaselineRunner().in_portions(live, first)).observed.end == "finished"

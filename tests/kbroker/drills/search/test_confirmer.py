@@ -6,6 +6,7 @@ import pytest
 import trio
 
 from kbroker.drills.events.observations import Violation
+from kbroker.drills.report_types import Diagnosis
 from kbroker.drills.search import scenario_runner
 from tests.kbroker.drills.samples import checked
 
@@ -144,7 +145,7 @@ async def test_a_failure_is_reported_after_one_rerun_and_is_then_reduced_and_cou
     autojump_clock, world, name, jobs
 ):
     told, world.loses = [], lambda name: "sigkill" in name
-    verdicts = await world.run([name, *RESETS[1:3]], jobs=jobs, on_long_work=told.append)
+    verdicts = await world.run([name, *RESETS[1:3]], jobs=jobs, on_suspicion=told.append)
     assert world.reported_s == {name: 2}
     assert f"Suspected in {name}, and confirmed: records are lost." in told
     assert (verdicts[name].name, verdicts[name].failures) == ("db.1+sigkill", 3)
@@ -202,7 +203,7 @@ async def test_a_second_sighting_waits_for_a_busy_service_as_long_as_a_rerun(
 @pytest.mark.parametrize(
     ("first", "second"),
     [
-        ({"findings": [checked("stuck", causes=["Hangs."])]}, {}),
+        ({"findings": [checked("stuck", diagnoses=[Diagnosis("slow-batch")])]}, {}),
         ({"violation": Violation("exited with status 1", [])}, {}),
         ({"findings": [checked("lost")], "end": "uncommitted"}, {}),
         ({"findings": [checked("lost")]}, {"findings": [checked("wrong")]}),
@@ -289,7 +290,7 @@ async def test_a_bug_is_announced_once_and_before_any_rerun(autojump_clock, worl
             told.append((text.partition(": ")[2], trio.current_time()))
 
     told, world.loses = [], lambda name: name in RESETS[:3]
-    await world.run(RESETS[:6], jobs=jobs, on_long_work=tell)
+    await world.run(RESETS[:6], jobs=jobs, on_suspicion=tell)
     assert told == [("records are lost. Confirming it.", 1)]
 
 
@@ -299,14 +300,14 @@ async def test_another_bug_is_announced_while_the_first_is_being_reduced(autojum
 
     times_s, world.loses = [], lambda name: name == FIRST
     world.findings = lambda name: [checked("commit-past-end")] * (name == RESETS[2])
-    await world.run(RESETS, jobs=2, on_long_work=tell)
+    await world.run(RESETS, jobs=2, on_suspicion=tell)
     assert times_s in ([1, 2], [1, 3])  # its round begins before or after the first rerun
 
 
 async def test_a_suspicion_is_not_taken_back_by_an_interruption(autojump_clock, world):
     told, world.loses = [], lambda _: True
     with trio.move_on_after(1.5):
-        await world.run([FIRST], on_long_work=told.append)
+        await world.run([FIRST], on_suspicion=told.append)
     assert suspected(told)[1:] == [
         f"Suspected in {FIRST}, but its reruns did not end before the run was interrupted."
     ]
@@ -314,7 +315,7 @@ async def test_a_suspicion_is_not_taken_back_by_an_interruption(autojump_clock, 
 
 async def test_a_false_alarm_is_taken_back(autojump_clock, world):
     told, world.loses = [], lambda _: len(world.starts) == 1
-    await world.run([FIRST], on_long_work=told.append)
+    await world.run([FIRST], on_suspicion=told.append)
     assert suspected(told) == [
         f"Suspected in {FIRST}: records are lost. Confirming it.",
         f"Suspected in {FIRST}, but not confirmed.",

@@ -13,7 +13,7 @@ from tests.kbroker.drills.run.worlds import World, nothing
 from tests.kbroker.drills.samples import checked, observed, record, scenario
 
 HARMLESS = ("fetch+short", "idle+backlog")
-REPEAT, LOSS = checked("repeated", "warning"), checked("lost")
+REPEAT, LOSS = checked("duplicated", "warning"), checked("lost")
 
 
 @pytest.fixture
@@ -100,8 +100,8 @@ async def test_a_correct_service_passes_in_a_bounded_time(autojump_clock, world,
 @pytest.mark.parametrize(
     "verdict",
     [
-        seen("commit+sigkill", checked("repeated", "note")),
-        seen("commit+sigkill", checked("repeated"), failures=3, repeats=3),
+        seen("commit+sigkill", checked("duplicated", "note")),
+        seen("commit+sigkill", checked("duplicated"), failures=3, repeats=3),
         seen("commit+sigkill", LOSS, failures=3, repeats=3),
         seen("commit+sigkill", checked("stuck"), failures=1, repeats=3),
         seen(
@@ -144,4 +144,4 @@ async def test_a_service_that_gets_one_round_for_each_start_is_left_idle_for_as_
     world.live.watch.look_finally = look_finally
     system = replace(world.live.system, can_share_start=False)
     found = await try_without_fault(system, verdicts_of(seen(HARMLESS[0], REPEAT)))
-    assert [each.rule for each in found.verdict.errors] == ["repeated"]
+    assert [each.rule for each in found.verdict.errors] == ["duplicated"]

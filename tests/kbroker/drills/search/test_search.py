@@ -9,6 +9,7 @@ import trio
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import CHECKER, level_of
 from kbroker.drills.judge.rounds import judge_start
+from kbroker.drills.report_types import Diagnosis
 from kbroker.drills.search import scenario_runner
 from kbroker.drills.search.search import GIVING_WAY_S
 from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX
@@ -155,11 +156,12 @@ async def test_one_cause_is_confirmed_once_on_fresh_services_and_the_search_goes
     assert world.starts == [RESETS[:2], [first], [first], [first], RESETS[2:5]]
 
 
-@pytest.mark.parametrize("field", ["causes", "sources"])
+@pytest.mark.parametrize("field", ["diagnoses", "sources"])
 async def test_losses_with_two_diagnoses_or_in_two_outputs_are_each_confirmed_and_reported(
     autojump_clock, world, field
 ):
-    world.findings = lambda name: [checked("lost", **{"causes": [""], field: [name]})]
+    kind = Diagnosis if field == "diagnoses" else str
+    world.findings = lambda name: [checked("lost", **{field: [kind(name)]})]
     assert failed(await world.run(RESETS[:2])) == dict.fromkeys(RESETS[:2], (3, None))
 
 
@@ -409,7 +411,7 @@ async def test_each_bug_of_the_essential_faults_is_confirmed_without_a_budget(
 async def test_a_further_bug_with_a_known_harm_gets_reruns_only_while_the_budget_lasts(
     autojump_clock, world, budget_s, reruns
 ):
-    world.round_s, world.findings = 30, lambda name: [checked("lost", causes=[name])]
+    world.round_s, world.findings = 30, lambda name: [checked("lost", diagnoses=[Diagnosis(name)])]
     verdict = (await world.run(RESETS[:2], budget_s=budget_s, essential=RESETS[:1]))[RESETS[1]]
     assert (verdict.failures, trio.current_time()) == (reruns, (5 + reruns) * 30)
     assert ("not rerun" in verdict.findings[0].message) == (not reruns)

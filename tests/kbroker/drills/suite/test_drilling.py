@@ -83,7 +83,7 @@ async def test_a_hit_is_recorded_as_a_spent_rule_and_in_the_timeline_and_marks_t
     assert (rule["api"], rule["delay"], rule["hits"], rule["active"]) == ("Produce", 1, 1, False)
     assert (account["hits"], account["is_reached"], account["is_final"]) == (1, True, True)
     assert [each[1:4] for each in account["moments"]] == [
-        ("trouble", "app", "trial at Produce for t")
+        ("fault", "app", "trial at Produce for t")
     ]
 
 
@@ -190,7 +190,7 @@ async def test_a_drill_without_triggers_is_reached_by_its_evidence_alone(autojum
         assert not await is_reached(drilling)
         hub.strict_refusals["Metadata with X"] += 1
         account = await drilling.account()
-    assert (account["is_reached"], account["troubles"]) == (
+    assert (account["is_reached"], account["faults"]) == (
         True,
         ["strict mode refused Metadata with X"],
     )
@@ -240,7 +240,7 @@ async def test_the_account_says_whether_a_write_could_have_been_refused(
 
 
 def test_an_unknown_drill_gets_a_suggestion():
-    assert find_drill("calm") is BASELINE
+    assert find_drill("baseline") is BASELINE
     with pytest.raises(InvalidArgument, match="Did you mean eviction"):
         find_drill("evicton")
 
@@ -306,7 +306,7 @@ def test_an_event_becomes_a_moment_without_its_records(event, expected):
     assert timeline.moments() == ([] if expected is None else [(5.0, *expected)])
 
 
-@pytest.mark.parametrize("kind", ["trouble", "process"])
+@pytest.mark.parametrize("kind", ["fault", "process"])
 def test_a_long_timeline_keeps_its_start_and_the_moments_around_a_fault(kind):
     timeline = Timeline()
     for at in range(2000):
@@ -319,7 +319,7 @@ def test_a_long_timeline_keeps_its_start_and_the_moments_around_a_fault(kind):
 def test_a_timeline_is_sorted_and_bounded():
     timeline = Timeline()
     for at in range(5 * MOMENTS_MAX):
-        timeline.add(Noted(-at, "fetch" if at % 450 else "trouble", "a" * 999, "b" * 999))
+        timeline.add(Noted(-at, "fetch" if at % 450 else "fault", "a" * 999, "b" * 999))
     first, *_, last = moments = timeline.moments()
     assert (len(moments), last.time_s) == (MOMENTS_MAX, 0)
     assert len(first.actor) == len(first.text) == CHARACTERS_MAX

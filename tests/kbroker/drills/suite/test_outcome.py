@@ -1,5 +1,6 @@
 """The result of one run, the choice of drills, and the order in which they run."""
 
+import json
 import os
 import subprocess
 from dataclasses import asdict, replace
@@ -7,6 +8,7 @@ from dataclasses import asdict, replace
 import pytest
 import trio
 
+from kbroker.common.inputs import UserError
 from kbroker.drills import runner
 from kbroker.drills.commands import repeat_command
 from kbroker.drills.options import Options
@@ -20,6 +22,7 @@ from kbroker.drills.suite.outcome import (
     why_impossible,
 )
 from kbroker.drills.suite.plans import BASELINE, DRILLS
+from kbroker.drills.suite.runs import read_accounts
 from kbroker.drills.timeline import MOMENTS_MAX
 from kbroker.drills.wording import FAULTS_MAX, NO_LAST_ACCOUNT
 from kbroker.harness.check.findings import CheckFinding
@@ -45,7 +48,8 @@ def account(*findings, unseen=(), **fields):
             {k: v for k, v in asdict(each).items() if k in CheckFinding.__slots__}
             for each in findings
         ],
-        "troubles": [],
+        "has_refusable_writes": True,
+        "faults": [],
         "unchecked": [],
         "moments": [],
         "moment_count": 0,
@@ -58,7 +62,7 @@ def result_of(accounts, *findings, drill=EVICTION):
 
 IDLE = account(unseen=COUNTS[1:])
 MISSED = account(is_reached=False)
-WITH_FAULTS = account(troubles=["g got offset 5 again", "other"])
+WITH_FAULTS = account(faults=["g got offset 5 again", "other"])
 
 
 @pytest.mark.parametrize(
@@ -153,12 +157,12 @@ def test_a_shell_reads_the_command_that_repeats_a_drill_as_the_same_words():
 
 def test_the_brokers_with_an_error_and_then_those_with_the_fault_come_first():
     accounts = [
-        MISSED | {"troubles": ["c", "a"]},
-        account(troubles=["b"]),
-        account(TWICE, troubles=["a"]),
+        MISSED | {"faults": ["c", "a"]},
+        account(faults=["b"]),
+        account(TWICE, faults=["a"]),
     ]
     assert result_of(accounts).faults == ["a", "b", "c"]
-    assert len(result_of([account(troubles=list(map(str, range(99))))]).faults) == FAULTS_MAX
+    assert len(result_of([account(faults=list(map(str, range(99))))]).faults) == FAULTS_MAX
 
 
 def test_the_timelines_of_all_brokers_are_merged_by_the_time_since_the_start():
@@ -229,7 +233,7 @@ def three_drills(monkeypatch):
         ([], ["eviction", "zombie"], ["lost-response", "aborted"]),
         (["aborted", "eviction"], [], ["eviction", "aborted"]),
         (["aborted", "eviction"], ["aborted"], ["eviction"]),
-        (["calm"], [], []),
+        (["baseline"], [], []),
     ],
 )
 def test_drills_are_chosen_and_skipped_in_their_own_order(three_drills, only, skip, expected):
@@ -241,7 +245,7 @@ def test_drills_are_chosen_and_skipped_in_their_own_order(three_drills, only, sk
     [
         (["evicton"], [], "Did you mean eviction"),
         ([], ["evicton"], "Did you mean eviction"),
-        ([], ["calm"], "cannot be skipped"),
+        ([], ["baseline"], "cannot be skipped"),
         (["zombie"], [], "Add --service"),
         (["write+down"], [], "Add --service"),
     ],
@@ -276,7 +280,12 @@ async def test_results_are_shown_as_they_come_and_reported_in_order(
     application, results = Application(account()), []
     report = await run_drills(replace(OPTIONS, jobs=jobs), results.append, application)
     assert [at for _, at in application.runs] == starts
-    assert [each.name for each in report.drills] == ["calm", "lost-response", "eviction", "aborted"]
+    assert [each.name for each in report.drills] == [
+        "baseline",
+        "lost-response",
+        "eviction",
+        "aborted",
+    ]
     assert results == [report.drills[at] for at in (0, *shown)]
     assert (report.has_failed, report.command, report.is_service) == (True, OPTIONS.command, False)
 
@@ -295,3 +304,11 @@ async def test_no_drill_is_ok_after_a_baseline_run_that_saw_nothing(three_drills
         "the baseline run used no broker",
         False,
     )
+
+
+def test_the_report_of_a_broker_of_another_version_is_refused(tmp_path):
+    (tmp_path / "a.json").write_text(json.dumps(account(failures=[])))
+    assert len(read_accounts(str(tmp_path))) == 1
+    (tmp_path / "b.json").write_text(json.dumps(account(failures=[], troubles=[])))
+    with pytest.raises(UserError, match="Use the same version"):
+        read_accounts(str(tmp_path))

@@ -19,6 +19,7 @@ from kbroker.drills.sandbox import open_sandbox
 from kbroker.drills.suite import command
 from kbroker.drills.suite import runs as suite
 from kbroker.drills.suite.command import OUTPUT_BYTES_MAX, run_command
+from kbroker.drills.suite.drilling import DrillAccount
 from kbroker.drills.suite.plans import BASELINE, DRILLS
 from kbroker.drills.suite.runs import (
     Suite,
@@ -91,9 +92,9 @@ async def test_the_last_account_of_a_broker_is_awaited_only_while_it_lives(
     autojump_clock, tmp_path
 ):
     def write(pid, is_final):
-        (tmp_path / "a.json").write_text(
-            json.dumps({"pid": pid, "is_final": is_final, "unchecked": []}), "utf-8"
-        )
+        fields = {"pid": pid, "is_final": is_final, "unchecked": []}
+        account = dict.fromkeys(DrillAccount.__required_keys__) | fields
+        (tmp_path / "a.json").write_text(json.dumps(account), "utf-8")
 
     async def waited():
         began = trio.current_time()
@@ -183,7 +184,7 @@ async def test_a_suite_gets_the_drill_and_its_settings_as_variables():
 @needs_posix("sh")
 def test_a_failed_baseline_run_is_the_only_run(script, reason):
     (baseline,) = drill(shell(script)).drills
-    assert (baseline.name, baseline.result, baseline.reason) == (BASELINE.name, "failed", reason)
+    assert (baseline.name, baseline.result, baseline.reason) == ("calm", "failed", reason)
 
 
 def test_a_run_that_hangs_is_stopped_and_fails():
@@ -238,7 +239,7 @@ def test_the_function_passes_on_all_its_arguments(options_of_drill, tmp_path):
 @needs_posix("sh")
 def test_the_function_gives_the_suite_a_secure_broker_with_a_registry():
     script = 'test -f "$KBROKER_SECURE_DIR/admin.properties" && echo "$SCHEMA_REGISTRY_URL"'
-    (baseline,) = drill(shell(script), secure=True, registry=True, only=["calm"]).drills
+    (baseline,) = drill(shell(script), secure=True, registry=True, only=["baseline"]).drills
     assert baseline.output.startswith("http://registry:")
 
 
@@ -288,8 +289,8 @@ def test_a_tests_own_broker_is_hit_anew_after_a_reset_and_reports_without_failin
     (account,) = in_drill()
     assert (account["hits"], account["is_reached"], account["is_final"]) == (2, True, True)
     assert [each["count"] for each in account["findings"] if each["rule"] == "stored-twice"] == [2]
-    assert "got a lost response" in account["troubles"][0]
-    assert {each[1] for each in account["moments"]} == {"trouble", "write"}
+    assert "got a lost response" in account["faults"][0]
+    assert {each[1] for each in account["moments"]} == {"fault", "write"}
 
 
 async def test_the_hub_gets_the_connection_partition_and_batches_of_a_write():

@@ -17,7 +17,6 @@ from kbroker.drills.faults.events import (
     Step,
 )
 from kbroker.drills.faults.moments import Site
-from kbroker.drills.old_words import DUPLICATED
 
 from .libraries import unless_of_library
 from .mistakes import (
@@ -103,7 +102,7 @@ def _has_aborted(evidence: Evidence) -> bool:
     return any(each.is_void for each in evidence.writes) or (is_untraced and has_error)
 
 
-@unless_of_library(DUPLICATED)
+@unless_of_library("duplicated")
 def why_duplicated(evidence: Evidence) -> Mistake:
     observed, trace = evidence.observed, evidence.trace
     if evidence.service.has_new_group:
@@ -146,8 +145,7 @@ def why_duplicated(evidence: Evidence) -> Mistake:
     since_s = (
         observed.began_s if any(each.time_s > observed.began_s for each in attempts) else -EVER
     )
-    found = _why_made_again(evidence, since_s) or _why_late(evidence) or _why_come_again(evidence)
-    return found.in_place_of(_why_made_again(evidence, -EVER) or found)
+    return _why_made_again(evidence, since_s) or _why_late(evidence) or _why_come_again(evidence)
 
 
 def _why_come_again(evidence: Evidence) -> Mistake:
@@ -270,14 +268,13 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
     )
     stops = trace.changes(ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
     has_tried = any(trace.of(Committed, each.time_s, last_s) for each in stops[:1])
-    if stops and stopping in ("unhandled", "unclosed"):
-        abrupt = Mistake(
+    if stops and not has_tried and stopping in ("unhandled", "unclosed"):
+        return Mistake(
             "no-commit-at-stop",
             "At SIGTERM, the service ends without a last commit and without closing its consumer. "
             "So each deployment duplicates records.",
             f"{fix_for(evidence, 'orderly_stop')}. For the duplicates after a crash, {fix}",
         )
-        return uncommitted.in_place_of(abrupt) if has_tried else abrupt
     if stops and not (has_tried or trace.changes(*ENDS, after_s=first_s, before_s=last_s)):
         at_stop = "commit the finished records at SIGTERM, before closing the consumer"
         return uncommitted._replace(fix=f"{at_stop}. For the duplicates after a crash, {fix}")

@@ -40,10 +40,8 @@ def unless_of_library(harm: str) -> Callable[[Diagnosis[P]], Diagnosis[P]]:
     def decorate(why: Diagnosis[P]) -> Diagnosis[P]:
         @wraps(why)
         def diagnose(evidence: Evidence, /, *args: P.args, **kwargs: P.kwargs) -> Mistake:
-            mistake = why(evidence, *args, **kwargs)
             bugs = (_met(evidence, each) for each in KNOWN_BUGS if harm in each.harms)
-            found = next(filter(None, bugs), None)
-            return mistake if found is None else found.in_place_of(mistake)
+            return next(filter(None, bugs), None) or why(evidence, *args, **kwargs)
 
         return diagnose
 

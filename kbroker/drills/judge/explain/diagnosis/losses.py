@@ -56,22 +56,20 @@ def why_lost(evidence: Evidence) -> Mistake:
         return mistake
     if mistake == UNKNOWN and trace.unanswered_link and not trace.of(ProcessChanged, got_s):
         mistake = _after_failed_call(evidence, trace.unanswered_link, is_single=False)
-    is_stopped = trace.changes(ProcessChange.SIGKILL, ProcessChange.SIGTERM, after_s=got_s)
+    # After a signal, the stop may have lost the record, and not a bad record beside it.
+    if trace.changes(ProcessChange.SIGKILL, ProcessChange.SIGTERM, after_s=got_s):
+        return mistake
     if evidence.bad_value and not (
         trace.is_in_share_group or _is_released_by_successor(trace, got_s)
     ):
-        skips = Mistake(
+        mistake = Mistake(
             f"bad-record-skips-others:{bad_record_name(evidence)}",
             f"After {evidence.bad_value}, the service skips other records too, and commits their "
             "offsets.",
             fix_for(evidence, "bad_record"),
         )
-        # After a signal, the stop may have lost the record, and not the bad record beside it.
-        mistake = mistake.in_place_of(skips) if is_stopped else skips
     advice = ". Also finish no record that has neither a result nor a copy in that topic"
-    if not is_stopped and (found := missing_topic(evidence, advice)):
-        return found.in_place_of(mistake)
-    return mistake
+    return missing_topic(evidence, advice) or mistake
 
 
 def lost_on_the_way(service: str) -> Mistake:
@@ -118,18 +116,16 @@ def _why_lost(evidence: Evidence) -> Mistake:
     if trace.changes(ProcessChange.SIGKILL, after_s=got_s):
         return _released_early(evidence, got_s)
     if trace.changes(ProcessChange.SIGTERM, after_s=got_s, before_s=released_s) and trace.locations:
-        at_stop = Mistake(
+        # If the record's last call has failed, it was not the stop that kept it from its work.
+        calls = trace.own_calls(got_s, released_s)
+        if calls and calls[-1].has_failed:
+            return _failure_ignored(evidence, [each for each in calls if each.has_failed])
+        return Mistake(
             "commit-unfinished-at-stop",
             "When it stops, the service commits offsets of records that it has polled but not "
             "finished.",
             fix_for(evidence, "orderly_stop"),
         )
-        # If the record's last call has failed, it was not the stop that kept it from its work.
-        calls = trace.own_calls(got_s, released_s)
-        if calls and calls[-1].has_failed:
-            own_failures = [each for each in calls if each.has_failed]
-            return _failure_ignored(evidence, own_failures).in_place_of(at_stop)
-        return at_stop
     if failed:
         is_retried = any(not e.has_failed for e in trace.own_calls(failed[-1].time_s, released_s))
         if is_retried:
@@ -307,7 +303,7 @@ def _unreplicated(evidence: Evidence) -> Mistake:
         "The service writes with acks=1, so it relies on a leader whose successor may lack the "
         "record.",
         fix_for(evidence, "acks"),
-    ).in_place_of(UNKNOWN)
+    )
 
 
 def _may_have_kept(evidence: Evidence, got_s: float) -> bool:

@@ -31,20 +31,7 @@ class Mistake(NamedTuple):
     id: str  # such as "failed-call-committed:db"; after the colon comes what varies
     cause: str  # a sentence
     fix: str  # a clause, as in the checker's findings
-    known_as: str | None = None  # the id that `in_place_of` has recorded
     is_of_library: bool = False  # the cause is a library's known bug, and no mistake of the service
-
-    @property
-    def first_id(self) -> str:
-        """The id that earlier kbroker releases gave this failure, or else the current id."""
-        return self.id if self.known_as is None else self.known_as
-
-    def in_place_of(self, former: Mistake) -> Mistake:
-        """Return a copy that remembers `former`, an earlier release's diagnosis of this failure.
-
-        A user's `[[accept]]` entry that names the `former` mistake then still covers the failure.
-        """
-        return self._replace(known_as=former.first_id)
 
 
 # In place of an id, if the words only describe what many mistakes lead to. The finding then gets

@@ -46,13 +46,8 @@ def why_uncommitted(evidence: Evidence) -> Mistake:
 
 @unless_of_library("stuck")
 def why_stuck(evidence: Evidence) -> Mistake:
-    mistake, found = _why_stuck(evidence), missing_topic(evidence)
-    return mistake if found is None else found.in_place_of(mistake)
-
-
-def _why_stuck(evidence: Evidence) -> Mistake:
     observed, trace = evidence.observed, evidence.trace
-    if found := of_checker(evidence, _EXPLAIN_STUCK):
+    if found := missing_topic(evidence) or of_checker(evidence, _EXPLAIN_STUCK):
         return found
     if evidence.bad_value is not None:
         has_exited = observed.end == "exits"
@@ -63,18 +58,17 @@ def _why_stuck(evidence: Evidence) -> Mistake:
             fix_for(evidence, "bad_record"),
         )
         if observed.is_evicted_in_backlog(evidence.service):
-            return _slow_batch(evidence).in_place_of(cannot)
+            return _slow_batch(evidence)
         if observed.scenario.backlog_copies and not has_exited:
             cause = f"The service may be unable to handle {evidence.bad_value}, or the backlog."
             cannot = cannot._replace(cause=cause)
         # Another fault may have stopped the service before it came to the bad record.
         is_unread = observed.scenario.has_action and trace.locations and not trace.deliveries
-        return UNKNOWN.in_place_of(cannot) if is_unread and not has_exited else cannot
+        return UNKNOWN if is_unread and not has_exited else cannot
     hints = [each.hints for each in observed.scenario.faults]
     of_start = (each.why_never_reads for each in hints if each.why_never_reads)
     if not trace.deliveries and (known := next(of_start, None)) is not None:
-        waits = Mistake(*known)
-        return UNKNOWN.in_place_of(waits) if trace.has_joined_since_start else waits
+        return UNKNOWN if trace.has_joined_since_start else Mistake(*known)
     if observed.end in ("exits", "unrecovered"):  # the trace shows no cause for these
         return UNKNOWN
     if observed.end == "evictions":

@@ -41,7 +41,7 @@ def test_a_called_service_has_lost_a_record_only_if_it_has_responded(is_answered
 
 def test_a_duplicate_fails_only_at_the_end_of_the_chain_and_names_both_services():
     found = repeating(Shop(expect="exactly-once"), charges_again=False)
-    assert errors(found) == [("payments", "repeated", ["paid"])]
+    assert errors(found) == [("payments", "duplicated", ["paid"])]
     assert found[0].duplicated_in == ["placed"]
     assert found[0].headline.endswith(
         "orders was killed and wrote it to placed again, as it may; payments handled it twice."
@@ -54,7 +54,7 @@ def test_at_least_once_allows_duplicates_everywhere():
 
 def test_a_promise_of_one_service_holds_only_for_its_own_results():
     found = repeating(Shop({"bank": {"expect": "exactly-once"}}), charges_again=True)
-    assert errors(found) == [("bank", "repeated", ["bank:results"])]
+    assert errors(found) == [("bank", "duplicated", ["bank:results"])]
     assert "A call of payments may come twice" in found[0].cause
 
 
@@ -63,7 +63,7 @@ def test_a_promise_of_one_service_holds_only_for_its_own_results():
 )
 def test_a_duplicate_in_a_promised_topic_is_blamed_on_its_writer_and_not_on_later_services(promise):
     found = repeating(Shop(expect="exactly-once", **promise), charges_again=True)
-    assert errors(found) == [("orders", "repeated", ["placed"])]
+    assert errors(found) == [("orders", "duplicated", ["placed"])]
 
 
 def test_two_services_in_a_circle_do_not_excuse_each_others_duplicates():
@@ -71,8 +71,8 @@ def test_two_services_in_a_circle_do_not_excuse_each_others_duplicates():
     circle = SERVICES | {"orders": Connections({"in", "paid"}, {"placed"})}
     shop.topology = replace(shop.topology, services=circle)
     assert sorted(errors(repeating(shop, charges_again=False))) == [
-        ("orders", "repeated", ["placed"]),
-        ("payments", "repeated", ["paid"]),
+        ("orders", "duplicated", ["placed"]),
+        ("payments", "duplicated", ["paid"]),
     ]
 
 
@@ -103,7 +103,7 @@ def test_exactly_once_for_a_topic_also_holds_for_a_service_that_writes_it_only_a
     )
     shop.handle(shop.orders[0])
     shop.write("orders", paid(shop.orders[0]), shop.orders[0])
-    assert errors(shop.findings("orders")) == [("orders", "repeated", ["paid"])]
+    assert errors(shop.findings("orders")) == [("orders", "duplicated", ["paid"])]
 
 
 @pytest.mark.parametrize("reads", [{"in"}, {"in", "paid"}], ids=["chain", "cycle"])
@@ -116,7 +116,7 @@ def test_only_the_service_that_reads_aborted_input_is_blamed_for_its_results(rea
     page, (aborted, *_) = shop.books.open(is_aborted=True)
     shop.scenario, shop.pages = "idle+aborted-input", [shop.page, page]
     shop.books.add(placed(aborted), paid(aborted), charge(aborted))
-    assert errors(shop.findings("orders")) == [("orders", "repeated", ["placed"])]
+    assert errors(shop.findings("orders")) == [("orders", "duplicated", ["placed"])]
 
 
 def test_two_services_that_lose_a_record_independently_are_both_blamed():

@@ -159,7 +159,7 @@ def test_exactly_once_allows_duplicates_only_of_the_records_that_a_fault_brings_
     name, again, level
 ):
     asked = {"expect": "exactly-once"}
-    assert found_in(name, [0, 1, 2, again], asked=asked) == [("repeated", level)]
+    assert found_in(name, [0, 1, 2, again], asked=asked) == [("duplicated", level)]
 
 
 @pytest.mark.parametrize(

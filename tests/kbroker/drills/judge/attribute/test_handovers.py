@@ -39,5 +39,5 @@ def test_a_write_of_an_aborted_transaction_does_not_excuse_the_next_services_dup
 
     (found,) = shop.findings("payments")
 
-    assert (found.service, found.rule, found.level) == ("payments", "repeated", "warning")
+    assert (found.service, found.rule, found.level) == ("payments", "duplicated", "warning")
     assert found.headline == f"Record {order} has a result too many."

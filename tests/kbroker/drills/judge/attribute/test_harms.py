@@ -30,7 +30,7 @@ NO_IDS = {"separates_copies": False}
 @pytest.mark.parametrize(("asked", "level"), [({}, "note"), (ONCE, "error")])
 def test_a_duplicate_after_a_crash_fails_only_exactly_once(extra, asked, level):
     (found,) = judged(outcome(BASELINE + records(extra)), **asked)
-    assert (found.rule, found.level, found.results) == ("repeated", level, [f"out: k = {extra}"])
+    assert (found.rule, found.level, found.results) == ("duplicated", level, [f"out: k = {extra}"])
 
 
 @pytest.mark.parametrize(
@@ -49,7 +49,9 @@ def test_a_duplicate_after_a_crash_fails_only_exactly_once(extra, asked, level):
     ],
 )
 def test_a_duplicate_is_a_note_if_the_fault_explains_it_and_otherwise_a_warning(name, facts, level):
-    assert summary(judged(outcome(BASELINE + records("2"), name, **facts))) == [("repeated", level)]
+    assert summary(judged(outcome(BASELINE + records("2"), name, **facts))) == [
+        ("duplicated", level)
+    ]
 
 
 def test_a_crash_does_not_explain_that_a_service_without_commits_reads_everything_again():
@@ -68,20 +70,20 @@ def test_a_crash_does_not_explain_that_a_service_without_commits_reads_everythin
 )
 def test_a_service_that_may_commit_by_a_slow_timer_may_read_everything_again(seen):
     left = outcome(BASELINE * 2, summary=RoundSummary((), rewinds={("in", 0): 0}))
-    assert summary(judged(left, pace=NEVER, seen=seen)) == [("repeated", "note")]
+    assert summary(judged(left, pace=NEVER, seen=seen)) == [("duplicated", "note")]
 
 
 @pytest.mark.parametrize("offset", [0, 4])
 def test_a_service_that_keeps_its_own_offsets_is_not_said_to_read_everything_again(offset):
     left = outcome(BASELINE + records("1"), summary=RoundSummary((), rewinds={("in", 0): offset}))
     (found,) = judged(left, pace=NEVER, **ONCE)
-    assert (found.rule, found.cause) == ("repeated", "")
-    assert summary(judged(left, pace=NEVER)) == [("repeated", "note")]
+    assert (found.rule, found.cause) == ("duplicated", "")
+    assert summary(judged(left, pace=NEVER)) == [("duplicated", "note")]
 
 
 def test_a_failed_call_explains_the_duplicates_of_a_service_that_has_read_nothing_again():
     left = outcome(BASELINE * 2, "start.db.5+reset")
-    assert summary(judged(left, pace=NEVER)) == [("repeated", "note")]
+    assert summary(judged(left, pace=NEVER)) == [("duplicated", "note")]
 
 
 @pytest.mark.parametrize(
@@ -95,7 +97,7 @@ def test_at_least_once_does_not_allow_starting_over_after_a_failed_offset_fetch(
     round_ = observed("start.offsets+old-coordinator", **facts)
     monkeypatch.setattr(Traces, "behind", lambda *_: trace(words))
     verdict = verdict_on(options(), round_, Differences(duplicated=BASELINE))
-    assert summary(verdict.findings) == [("repeated", level)]
+    assert summary(verdict.findings) == [("duplicated", level)]
 
 
 def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_duplicate():
@@ -104,7 +106,7 @@ def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_duplicate(
         fault = replace(round_.scenario.faults[0], does=Does.ABORT_INPUT)
         round_ = replace(round_, scenario=replace(round_.scenario, faults=(fault,)))
         verdict = verdict_on(options(), round_, Differences(additional=records("4")))
-        assert summary(verdict.findings) == [("repeated", level)]
+        assert summary(verdict.findings) == [("duplicated", level)]
 
 
 @pytest.mark.parametrize("value", ["null", "2"])
@@ -116,7 +118,7 @@ def test_records_that_come_again_because_of_a_bad_one_are_duplicated():
     left = outcome(
         BASELINE + records("2"), "idle+tombstone", summary=RoundSummary((), rewinds={("in", 0): 1})
     )
-    assert summary(judged(left, seen=NO_IDS, **ONCE)) == [("repeated", "warning")]
+    assert summary(judged(left, seen=NO_IDS, **ONCE)) == [("duplicated", "warning")]
 
 
 def test_a_dead_letter_is_a_note_and_neither_a_loss_nor_a_duplicate():

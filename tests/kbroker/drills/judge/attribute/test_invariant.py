@@ -44,7 +44,7 @@ def test_an_invariant_is_broken_by_the_service_that_handles_a_duplicate_as_a_new
     shop.handle(shop.orders[0], result=lambda order: charge(order, "again"))
     found, *others = shop.findings("orders", violation=BROKEN)
     assert errors([found]) == [("bank", "wrong", ["--invariant"])]
-    assert {(each.level, each.rule) for each in others} == {("note", "repeated")}
+    assert {(each.level, each.rule) for each in others} == {("note", "duplicated")}
     assert found.story[-1].text == "the invariant printed: the sums differ"
 
 

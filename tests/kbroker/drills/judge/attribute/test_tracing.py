@@ -207,7 +207,7 @@ def test_without_ids_a_result_too_many_amid_aborted_input_is_blamed_on_the_clien
 def test_a_duplicate_does_not_get_the_story_of_an_unrelated_record_that_is_waiting():
     books, waiting = Books(), STALLED | {"behind": [("g", IN, 1)]}
     finding = found(books, [Fetched(1, IN, range(3))], observed(**waiting), duplicated=lines("7"))
-    assert (finding.rule, finding.headline) == ("repeated", "")
+    assert (finding.rule, finding.headline) == ("duplicated", "")
 
 
 def test_a_record_that_is_merely_waiting_is_not_said_to_lack_its_result():

@@ -53,7 +53,7 @@ def test_an_input_record_that_is_in_no_result_is_named(outputs, is_named):
     "outputs", [BASELINE * 2, BASELINE[:2] * 3, BASELINE + lines("1", "2", "3") * 2]
 )
 def test_identical_copies_of_every_result_in_a_place_are_duplicates(outputs):
-    assert rules_of(outcome(outputs), outcome(outputs)) == ["repeated"]
+    assert rules_of(outcome(outputs), outcome(outputs)) == ["duplicated"]
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_results_that_a_correct_service_can_have_are_no_duplicates(outputs):
 
 def test_copies_that_only_one_round_has_in_different_partitions_are_duplicates():
     spread = BASELINE + [each._replace(partition=1) for each in BASELINE]
-    assert rules_of(outcome(spread), outcome(BASELINE * 2)) == ["repeated"]
+    assert rules_of(outcome(spread), outcome(BASELINE * 2)) == ["duplicated"]
 
 
 @pytest.mark.parametrize(
@@ -92,7 +92,7 @@ def test_a_record_without_a_result_in_one_round_is_lost_unless_something_explain
 
 
 @pytest.mark.parametrize(
-    ("second", "rules"), [(b"placed", ["repeated"]), (b"paid", []), (None, [])]
+    ("second", "rules"), [(b"placed", ["duplicated"]), (b"paid", []), (None, [])]
 )
 def test_equal_results_are_duplicates_only_if_their_headers_are_equal_too(second, rules):
     baseline, ledger = outcome([]), Ledger(None)

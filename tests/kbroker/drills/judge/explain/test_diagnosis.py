@@ -5,7 +5,6 @@ from pathlib import Path
 import pytest
 
 from kbroker.drills.accepting.ids import OWN_IDS, check_id
-from kbroker.drills.accepting.old_sentences import former_text
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.explain import diagnosis
 from kbroker.drills.judge.explain.diagnosis.duplicates import why_duplicated, why_wrong
@@ -280,7 +279,7 @@ def test_no_mistake_is_named_if_the_trace_does_not_show_one(why, words, facts):
 
 def test_a_loss_with_acks_1_is_still_accepted_by_an_entry_without_a_cause():
     found = mistake(why_lost, "fetch leader-ack commit", TOPIC | at("idle+rolling-restart"))
-    assert ("acks=1" in found.cause, found.first_id) == (True, "")
+    assert ("acks=1" in found.cause, found.id) == (True, "acks-1")
 
 
 PYTHON = TOPIC | {"reader": "kafka-python", "writer": "kafka-python"}
@@ -337,7 +336,7 @@ def test_no_fix_advises_what_the_trace_contradicts(why, words, facts, advised, c
 
 
 @pytest.mark.parametrize(
-    ("why", "words", "facts", "said", "former"),
+    ("why", "words", "facts", "said", "seeming"),
     [
         (why_lost, "fetch reset commit", NO_DLQ, "orders-dlq, which does not", FAILED_CALL),
         (why_lost, "fetch commit", NO_DLQ | at("idle+tombstone"), "orders-dlq", "After a tombst"),
@@ -363,13 +362,10 @@ def test_no_fix_advises_what_the_trace_contradicts(why, words, facts, advised, c
         ),
     ],
 )
-def test_a_cause_that_the_trace_corrects_keeps_the_name_that_users_have_accepted(
-    why, words, facts, said, former
-):
+def test_the_trace_corrects_a_cause_that_only_seems_to_fit(why, words, facts, said, seeming):
     found = mistake(why, words, facts)
     assert said in found.cause
-    assert former not in found.cause
-    assert former in former_text(found.first_id)
+    assert seeming not in found.cause
 
 
 def test_a_missing_topic_is_not_blamed_if_no_record_has_failed():

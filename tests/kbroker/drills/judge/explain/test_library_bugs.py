@@ -10,7 +10,6 @@ from kbroker.drills.judge.explain.diagnosis.duplicates import why_duplicated
 from kbroker.drills.judge.explain.diagnosis.libraries import FACTS
 from kbroker.drills.judge.explain.diagnosis.losses import why_lost
 from kbroker.drills.judge.explain.diagnosis.stalls import why_stuck
-from kbroker.drills.report_types import Accepted
 from kbroker.harness.check.libraries import FRAMEWORKS, LIBRARIES
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
 from kbroker.harness.check.libraries.rows import Fact
@@ -128,13 +127,6 @@ def findings_at_panic(**given):
 def test_no_finding_tells_a_service_to_catch_its_librarys_panic():
     found = {e.rule: ("kafka-go 0.4.51" in e.library_bug, e.fix) for e in findings_at_panic()}
     assert found == {"stuck": (True, ""), "restart-loop": (True, "")}
-
-
-def test_an_entry_from_before_the_bug_was_known_still_accepts_it():
-    entry = Accepted(reason="known", harm="stuck", cells=["idle+empty-markers"])
-    (stuck,) = (each for each in findings_at_panic(accepted=[entry]) if each.rule == "stuck")
-    assert stuck.accepted_by == [1]
-    assert mistake(why_stuck, "term start", KAFKAJS).known_as == "waits-for-silent-bootstrap"
 
 
 def test_each_bug_that_a_report_can_name_has_an_id_of_its_own():

@@ -6,7 +6,6 @@ import pytest
 
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import failing_warnings, level_of, new_warnings, regraded
-from kbroker.drills.old_words import harm_named
 from tests.kbroker.drills.samples import checked, options
 
 # Under each sentence stand the rule of the finding, its facts, and the level that it must get.
@@ -229,7 +228,7 @@ def situations(*tables):
     for sentence, line in zip(lines[::2], lines[1::2], strict=True):
         rule, *names, _, level = line.split()
         facts = Fact.of({Fact[each]: True for each in names})
-        yield pytest.param(harm_named(rule), facts, level, id=sentence)
+        yield pytest.param(rule, facts, level, id=sentence)
 
 
 SITUATIONS = [
@@ -259,7 +258,7 @@ def test_a_fact_that_is_learnt_later_changes_only_the_level_of_a_finding():
 
 def test_a_warning_that_the_baseline_run_had_too_is_not_new_unless_it_is_a_loss():
     risky, lost, stuck = (checked(each, "warning") for each in ("risky-setting", "lost", "stuck"))
-    findings = [checked("wrong"), risky, lost, stuck, checked("repeated", "note")]
+    findings = [checked("wrong"), risky, lost, stuck, checked("duplicated", "note")]
     assert new_warnings(findings, baseline=[risky, lost]) == [lost, stuck]
 
 

@@ -21,7 +21,7 @@ class Tables:
 
     async def run_shell(self, command, environment, limit_s):
         text = self.texts[command]
-        return (b"", "failed") if text is None else (text.encode(), None)
+        return (b"", "failed", 1) if text is None else (text.encode(), None, 0)
 
     async def read(self, *texts):
         self.texts = dict(zip(SOURCES, texts, strict=True))

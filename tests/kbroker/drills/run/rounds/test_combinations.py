@@ -60,7 +60,7 @@ async def blame_in(monkeypatch, tried, **service):
     world = StoredWorld(monkeypatch, **service)
     verdict = await world.verdict_on(tried)
     # It has a result for each record that it gets, also for one that it gets twice.
-    found = [e.message for e in verdict.findings if (e.rule, e.level) != ("repeated", "note")]
+    found = [e.message for e in verdict.findings if (e.rule, e.level) != ("duplicated", "note")]
     return [*found, *filter(None, [verdict.observed.unreached])]
 
 

@@ -85,7 +85,7 @@ async def test_a_scenario_is_run_and_leaves_the_evidence_of_each_fault(
     scenarios = scenarios_of(share)
     found = {str(each): ended_with(await new_world().verdict_on(each)) for each in scenarios}
     # The scripted service has a result for each input record, also for one that is stored twice.
-    notes = {str(e): ["repeated"] * ("upstream-duplicates" in str(e)) for e in scenarios}
+    notes = {str(e): ["duplicated"] * ("upstream-duplicates" in str(e)) for e in scenarios}
     assert found == {name: (None, rules) for name, rules in notes.items()}
 
 

@@ -16,7 +16,8 @@ def failing(monkeypatch, seconds):
 
     async def run_shell(command, environment, limit_s):
         assert command == "check 1"
-        return b"1 is off\n2 is off\n", "failed" if trio.current_time() < end_s else None
+        ending = ("failed", 3) if trio.current_time() < end_s else (None, 0)
+        return b"1 is off\n2 is off\n", *ending
 
     monkeypatch.setattr(invariant, "run_shell", run_shell)
     return live_system_of({"in": [given()]}, invariant="check {job}")
@@ -47,5 +48,5 @@ async def test_an_invariant_that_keeps_failing_is_reported_later_if_the_services
         return True
 
     live.watch.look = look
-    assert await invariant.violation_of(live) == ("failed", ["1 is off", "2 is off"])
+    assert await invariant.violation_of(live) == ("failed", ["1 is off", "2 is off"], 3)
     assert (trio.current_time() - began_s >= live.limits.stuck_s) == is_busy
