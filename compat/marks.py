@@ -1,12 +1,12 @@
 """What a scenario, a step or a test declares about itself, so that its differences are fair.
 
 A scenario has marks from `@scenario(marks=...)` or its module's MARKS, a step from `peer.mark`,
-and a test from `@pytest.mark.marked`. Reports print the values, and nothing else reads them.
+and a test from `@pytest.mark.marked`. Reports print the texts, and nothing else reads them.
 """
 
 from __future__ import annotations
 
-from enum import Enum
+from enum import Enum, auto
 
 
 class Mark(Enum):
@@ -53,6 +53,32 @@ class Newer(Mark):
     SPECIAL_TIMESTAMPS = "the refusal of unknown special timestamps"
     CLIENT_METRICS = "the configs of client metrics (KIP-714)"
     ENDPOINT_TYPES = "endpoint types (KIP-919), which kafka-python expects"
+
+
+class Needs(Mark):
+    """What a check does not start without, since it would do harm or wait in vain."""
+
+    DISPOSABLE = "needs --disposable"
+    NEW_COORDINATOR = "the old group coordinator cannot delete its groups"
+    ONE_BROKER = "assumes a cluster of one broker"
+    AUTO_CREATION = "needs auto.create.topics.enable=true"
+    DELETION = "needs delete.topic.enable=true"
+
+
+class Sees(Mark):
+    """What shows in a check's results. `command/assumptions.py` has the settings of each."""
+
+    OTHER_BROKERS, NODE_ID, RACK, LOGIN, OPERATIONS = auto(), auto(), auto(), auto(), auto()
+    FEATURES, CONFIGS, TOPIC_DEFAULTS, OFFSETS_TOPIC = auto(), auto(), auto(), auto()
+    RECORD_RULES, FUTURE_TIMESTAMPS, TRANSACTIONS, SHARE_TOPIC = auto(), auto(), auto(), auto()
+    GROUP_LIMITS, COMMIT_METADATA, MIN_ISR = auto(), auto(), auto()
+    CONSUMER_GROUPS, SHARE_GROUPS, STREAMS_GROUPS = auto(), auto(), auto()
+
+
+class Provokes(Mark):
+    """An error that a test is about, and which therefore never excuses its failure."""
+
+    MISROUTING = "it asks a broker that is not the leader or the coordinator"
 
 
 class Access(Mark):

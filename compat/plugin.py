@@ -66,7 +66,6 @@ def pytest_configure(config: pytest.Config) -> None:
     os.environ.setdefault("KAFKA_OPTS", "-XX:TieredStopAtLevel=1")
     CHECKS.is_on = config.getoption("kafka_check")
     config.addinivalue_line("markers", "finds(*allowances, because): what --kafka-check accepts")
-    config.addinivalue_line("markers", "ci: `-m ci` is an older spelling of `-m 'not full'`")
     config.addinivalue_line("markers", "item(*numbers): its entries in reports/items.py")
     config.addinivalue_line("markers", "client(name): the stock client that it uses")
     config.addinivalue_line("markers", "shows(*terms): the APIs, fields or errors it relies on")
@@ -117,8 +116,6 @@ def uses_suite(item: pytest.Item) -> bool:
     return "checked_clients" in getattr(item, "fixturenames", ())
 
 
-# First, so that `-m ci` sees the marker.
-@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     bootstrap = config.getoption("bootstrap")
     if bootstrap:
@@ -128,8 +125,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for item in filter(uses_suite, items):
         if bootstrap and (why := not_judged(item)):
             item.add_marker(pytest.mark.skip(reason=why))
-        if not item.get_closest_marker("full"):
-            item.add_marker(pytest.mark.ci)
         item.add_marker(pytest.mark.filterwarnings(*FOREIGN_WARNINGS))
 
 

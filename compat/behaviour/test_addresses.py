@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.brokers import Kbroker
+from kbroker.compat.marks import Sees
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
@@ -17,7 +18,8 @@ if TYPE_CHECKING:
 
     from kbroker.compat.brokers import Broker
 
-pytestmark = [pytest.mark.item(31)]
+# A certificate need not name the host's IP addresses.
+pytestmark = [pytest.mark.item(31), pytest.mark.marked(Sees.LOGIN)]
 
 
 def addresses(host: str, port: int) -> set[str]:

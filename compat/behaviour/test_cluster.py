@@ -8,6 +8,7 @@ import pytest
 
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
+from kbroker.compat.marks import Sees
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
@@ -26,6 +27,7 @@ NOT_ASKED = -(2**31)
 
 @pytest.mark.parametrize("version", versions(DescribeClusterRequest))
 @pytest.mark.shows("Metadata.cluster_id")
+@pytest.mark.marked(Sees.OTHER_BROKERS, Sees.RACK)
 def test_describe_cluster_returns_the_same_cluster_id_and_broker_as_metadata(
     raw: RawClient, broker: Broker, version: int
 ) -> None:
@@ -40,6 +42,7 @@ def test_describe_cluster_returns_the_same_cluster_id_and_broker_as_metadata(
     assert response.cluster_authorized_operations == NOT_ASKED
 
 
+@pytest.mark.marked(Sees.OPERATIONS)
 def test_cluster_authorized_operations_are_returned_when_requested(raw: RawClient) -> None:
     request = DescribeClusterRequest(include_cluster_authorized_operations=True)
     response = raw.ask(request, Prefer(1), DescribeClusterResponse)

@@ -32,6 +32,7 @@ from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, m
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import attempts, comes_to
+from kbroker.compat.marks import Sees
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
@@ -62,6 +63,7 @@ pytestmark = [
         "group.version" not in apache.chosen().features,
         reason="the release has the consumer protocol turned off",
     ),
+    pytest.mark.marked(Sees.CONSUMER_GROUPS),
 ]
 
 

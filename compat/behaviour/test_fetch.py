@@ -22,6 +22,7 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
+from kbroker.compat.marks import Needs
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
@@ -192,6 +193,7 @@ def test_a_fetch_of_an_unknown_topic_or_partition_fails_without_waiting(
 
 
 @pytest.mark.item(11)
+@pytest.mark.marked(Needs.DELETION)
 def test_the_id_of_a_deleted_topic_is_unknown_after_its_name_is_reused(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:

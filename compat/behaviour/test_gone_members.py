@@ -18,6 +18,7 @@ from kbroker.compat.behaviour.groups import (
 )
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.compat.kit.waiting import until
+from kbroker.compat.marks import Sees
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(22)]
+pytestmark = [pytest.mark.item(22), pytest.mark.marked(Sees.GROUP_LIMITS)]
 
 SESSION_MS = 6000  # the least that brokers take, group.min.session.timeout.ms
 ALMOST_S = SESSION_MS / 1000 - 1
@@ -83,6 +84,7 @@ def begin_to_join(raw: RawClient, group: str) -> tuple[str, int]:
 
 
 @pytest.mark.parametrize("go", [stay, end, close])
+@pytest.mark.marked(Sees.LOGIN)  # TLS cannot close half a connection
 def test_a_leave_group_queued_behind_a_join_removes_the_member_once_the_join_completes(
     raw: RawClient, group: str, connect: Callable[[], RawClient], go: Callable[[RawClient], None]
 ) -> None:

@@ -28,6 +28,7 @@ from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.compat.differential.group_requests import subscription
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts, comes_to, read_until, until
+from kbroker.compat.marks import Sees
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
@@ -46,7 +47,7 @@ if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
     from kbroker.compat.fixtures import NewBroker
 
-pytestmark = [pytest.mark.item(22)]
+pytestmark = [pytest.mark.item(22), pytest.mark.marked(Sees.GROUP_LIMITS)]
 
 
 @pytest.mark.item(23)

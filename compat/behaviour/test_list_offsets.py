@@ -17,6 +17,7 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
 )
 from kbroker.compat.kit.batches import batch
+from kbroker.compat.marks import Sees
 from kbroker.compat.served import Prefer
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(13)]
+pytestmark = [pytest.mark.item(13), pytest.mark.marked(Sees.RECORD_RULES)]
 
 MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING = -3, -4, -5, -6
 

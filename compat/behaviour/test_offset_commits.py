@@ -19,6 +19,7 @@ from kbroker.compat.behaviour.release import serves, versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, make_topic
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.marks import Needs, Sees
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
@@ -62,6 +63,7 @@ def committed(raw: RawClient, group: str, topic: str) -> dict[int, tuple[int, st
 
 
 @pytest.mark.parametrize("metadata", ["", "plain", "ü☃ \N{GRINNING FACE}", "x" * 4096])
+@pytest.mark.marked(Sees.COMMIT_METADATA)
 def test_offset_fetch_returns_the_committed_metadata_and_leader_epoch(
     raw: RawClient, group: str, topic: str, metadata: str
 ) -> None:
@@ -90,6 +92,7 @@ def test_null_metadata_comes_back_as_empty(raw: RawClient, group: str, topic: st
     assert committed(raw, group, topic)[0] == (1, "", -1)
 
 
+@pytest.mark.marked(Sees.COMMIT_METADATA)
 def test_metadata_that_is_too_long_is_refused(raw: RawClient, group: str, topic: str) -> None:
     code = commit(raw, group, topic, 1, metadata="x" * 4097)
     assert_error(code, ErrorCode.OFFSET_METADATA_TOO_LARGE)
@@ -250,6 +253,7 @@ def test_offset_delete_removes_single_offsets_unless_the_group_is_subscribed(
     assert_error(code, ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
 
 
+@pytest.mark.marked(Needs.DELETION)
 def test_deleting_a_topic_deletes_its_committed_offsets(
     raw: RawClient, group: str, unique: Callable[[str], str]
 ) -> None:

@@ -18,6 +18,7 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.marks import Needs, Sees
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
@@ -146,6 +147,7 @@ def test_an_empty_name_and_a_period_are_no_topic_names(raw: RawClient) -> None:
     assert errors == dict.fromkeys(("", "."), (ErrorCode.INVALID_TOPIC_EXCEPTION, True))
 
 
+@pytest.mark.marked(Sees.TOPIC_DEFAULTS)
 def test_partitions_and_replication_factor_of_minus_one_use_the_broker_defaults(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
@@ -208,6 +210,7 @@ def test_every_create_topics_version_creates_the_topic(
     assert one.num_partitions == (2 if version >= 5 else -1)
 
 
+@pytest.mark.marked(Needs.ONE_BROKER)
 def test_create_partitions_grows_a_topic_and_refuses_invalid_requests(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
@@ -244,6 +247,7 @@ def test_create_partitions_grows_a_topic_and_refuses_invalid_requests(
     assert_none(produce(raw, name, batch(b"v"), partition=4).error_code)
 
 
+@pytest.mark.marked(Needs.DELETION)
 def test_topics_are_deleted_by_name_and_by_id(raw: RawClient, unique: Callable[[str], str]) -> None:
     by_name, by_id = unique("name"), unique("id")
     name_id, id_id = make_topic(raw, by_name), make_topic(raw, by_id)
@@ -267,6 +271,7 @@ def test_topics_are_deleted_by_name_and_by_id(raw: RawClient, unique: Callable[[
 
 
 @pytest.mark.item(11)
+@pytest.mark.marked(Needs.DELETION)
 def test_a_recreated_topic_has_a_new_id_and_no_records(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
@@ -281,6 +286,7 @@ def test_a_recreated_topic_has_a_new_id_and_no_records(
 
 
 @pytest.mark.parametrize("version", versions(DeleteTopicsRequest))
+@pytest.mark.marked(Needs.DELETION)
 def test_every_delete_topics_version_succeeds(
     raw: RawClient, unique: Callable[[str], str], version: int
 ) -> None:
@@ -294,6 +300,7 @@ def test_every_delete_topics_version_succeeds(
     assert_none(raw.ask(request, version, DeleteTopicsResponse).responses[0].error_code)
 
 
+@pytest.mark.marked(Needs.AUTO_CREATION)
 def test_metadata_auto_creates_a_requested_topic_with_a_valid_name(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
@@ -314,6 +321,7 @@ def test_metadata_auto_creates_a_requested_topic_with_a_valid_name(
 
 
 @pytest.mark.parametrize("version", versions(MetadataRequest))
+@pytest.mark.marked(Sees.OTHER_BROKERS)
 def test_every_metadata_version_describes_the_requested_topics(
     raw: RawClient, unique: Callable[[str], str], version: int
 ) -> None:

@@ -10,7 +10,7 @@ from kbroker.compat.behaviour.groups import commit
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, make_topic
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Newer
+from kbroker.compat.marks import Newer, Sees
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import (
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from kbroker.compat.behaviour.conftest import NewProducer
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(19)]
+pytestmark = [pytest.mark.item(19), pytest.mark.marked(Sees.TRANSACTIONS)]
 
 UNSTABLE = (ErrorCode.UNSTABLE_OFFSET_COMMIT, -1)
 

@@ -10,6 +10,7 @@ import pytest
 from kbroker.compat import login
 from kbroker.compat.clients.records import Position
 from kbroker.compat.kit.waiting import comes_to_asyncio
+from kbroker.compat.marks import Needs, Sees
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -36,6 +37,7 @@ def run(broker: Broker, work: Callable[[Any], Awaitable[None]]) -> None:
 
 
 @pytest.mark.shows("CreateTopics", "DeleteTopics", "Metadata")
+@pytest.mark.marked(Needs.DELETION)
 def test_aiokafka_creates_describes_and_deletes_topics(
     broker: Broker, unique: Callable[[str], str]
 ) -> None:
@@ -66,6 +68,7 @@ def test_aiokafka_creates_describes_and_deletes_topics(
 
 
 @pytest.mark.shows("DescribeConfigs")
+@pytest.mark.marked(Sees.CONFIGS)
 def test_aiokafka_describes_topic_configs(broker: Broker, new_topic: Callable[..., str]) -> None:
     from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 
@@ -83,6 +86,7 @@ def test_aiokafka_describes_topic_configs(broker: Broker, new_topic: Callable[..
 
 
 @pytest.mark.shows("DescribeCluster", "DescribeCluster.controller_id", "Metadata.brokers")
+@pytest.mark.marked(Sees.OTHER_BROKERS)
 def test_aiokafka_describes_the_cluster(broker: Broker) -> None:
     async def work(admin: Any) -> None:
         cluster = await admin.describe_cluster()

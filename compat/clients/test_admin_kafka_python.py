@@ -9,7 +9,7 @@ import pytest
 from kbroker.compat import login
 from kbroker.compat.clients.records import Position
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Newer
+from kbroker.compat.marks import Needs, Newer, Sees
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -30,6 +30,7 @@ def admin(broker: Broker) -> Iterator[Any]:
 
 
 @pytest.mark.shows("CreateTopics", "DeleteTopics", "Metadata")
+@pytest.mark.marked(Needs.DELETION, Sees.TOPIC_DEFAULTS)
 def test_kafka_python_creates_describes_and_deletes_topics(
     admin: Any, unique: Callable[[str], str]
 ) -> None:
@@ -50,6 +51,7 @@ def test_kafka_python_creates_describes_and_deletes_topics(
     comes_to(lambda: {one, two} & set(admin.list_topics()), set())
 
 
+@pytest.mark.marked(Sees.OTHER_BROKERS, Needs.DELETION)
 def test_invalid_admin_requests_raise_kafkas_errors(
     admin: Any, unique: Callable[[str], str]
 ) -> None:
@@ -86,6 +88,7 @@ def test_kafka_python_adds_partitions_to_a_topic(admin: Any, new_topic: Callable
 
 
 @pytest.mark.shows("IncrementalAlterConfigs", "DescribeConfigs", "DescribeConfigs.value")
+@pytest.mark.marked(Sees.CONFIGS)
 def test_alters_configs_incrementally(admin: Any, new_topic: Callable[..., str]) -> None:
     from kafka.admin import ConfigResource, ConfigResourceType
 
@@ -116,7 +119,7 @@ def test_alters_configs_incrementally(admin: Any, new_topic: Callable[..., str])
 
 
 @pytest.mark.shows("DescribeCluster", "DescribeCluster.controller_id", "Metadata.brokers")
-@pytest.mark.marked(Newer.ENDPOINT_TYPES)
+@pytest.mark.marked(Newer.ENDPOINT_TYPES, Sees.OTHER_BROKERS)
 def test_kafka_python_describes_the_cluster(admin: Any, broker: Broker) -> None:
     cluster = admin.describe_cluster()
     assert cluster["cluster_id"]
@@ -154,6 +157,7 @@ def test_kafka_python_lists_describes_and_deletes_groups(
 
 
 @pytest.mark.shows("ListOffsets")
+@pytest.mark.marked(Sees.RECORD_RULES)
 def test_kafka_python_lists_earliest_latest_and_max_timestamp_offsets(
     admin: Any,
     broker: Broker,

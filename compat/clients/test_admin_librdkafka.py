@@ -23,6 +23,7 @@ from confluent_kafka.cimpl import NewPartitions, NewTopic
 from kbroker.compat import login
 from kbroker.compat.clients.records import Position, sample_records
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.marks import Needs, Sees
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -50,6 +51,7 @@ def partitions_of(admin: AdminClient, topic: str) -> int:
 
 
 @pytest.mark.shows("CreateTopics", "DeleteTopics", "Metadata")
+@pytest.mark.marked(Needs.DELETION)
 def test_librdkafka_creates_describes_and_deletes_topics(
     admin: AdminClient, unique: Callable[[str], str]
 ) -> None:
@@ -91,6 +93,7 @@ def test_librdkafka_adds_partitions_to_a_topic(
 
 
 @pytest.mark.shows("IncrementalAlterConfigs", "DescribeConfigs", "DescribeConfigs.value")
+@pytest.mark.marked(Sees.CONFIGS)
 def test_alters_configs_incrementally(admin: AdminClient, new_topic: Callable[..., str]) -> None:
     topic = new_topic(1, retention_ms="1000")
 
@@ -118,6 +121,7 @@ def test_alters_configs_incrementally(admin: AdminClient, new_topic: Callable[..
 
 
 @pytest.mark.shows("DescribeCluster", "DescribeCluster.controller_id", "Metadata.brokers")
+@pytest.mark.marked(Sees.OTHER_BROKERS)
 def test_librdkafka_describes_the_cluster(admin: AdminClient, broker: Broker) -> None:
     cluster = admin.describe_cluster(request_timeout=TIMEOUT_S).result(TIMEOUT_S)
     assert cluster.cluster_id
@@ -154,6 +158,7 @@ def test_librdkafka_lists_describes_and_deletes_groups(
 
 
 @pytest.mark.shows("ListOffsets")
+@pytest.mark.marked(Sees.RECORD_RULES)
 def test_librdkafka_lists_offsets_by_special_value_and_by_timestamp(
     admin: AdminClient,
     broker: Broker,

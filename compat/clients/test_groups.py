@@ -18,6 +18,7 @@ from kbroker.compat.clients.member import (
     shared_out,
 )
 from kbroker.compat.clients.records import Record, now_ms
+from kbroker.compat.marks import Sees
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -28,7 +29,10 @@ if TYPE_CHECKING:
 
     NewMember = Callable[..., Member]
 
-pytestmark = [pytest.mark.shows("JoinGroup", "SyncGroup", "Heartbeat", "Fetch")]
+pytestmark = [
+    pytest.mark.shows("JoinGroup", "SyncGroup", "Heartbeat", "Fetch"),
+    pytest.mark.marked(Sees.GROUP_LIMITS),
+]
 
 PARTITIONS = 6
 RECORDS = 600
@@ -264,6 +268,7 @@ def test_a_group_continues_after_a_restart_of_the_broker(
     ],
     ids="-".join,
 )
+@pytest.mark.marked(Sees.CONSUMER_GROUPS)
 def test_partitions_are_reassigned_as_consumer_protocol_members_join_leave_and_crash(
     new_broker: NewBroker, new_member: NewMember, names: tuple[str, ...]
 ) -> None:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.clients.records import Record, by_partition, now_ms, sample_records
+from kbroker.compat.marks import Needs, Sees
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -44,6 +45,7 @@ def test_a_client_can_seek_into_the_middle_of_a_batch(
 
 
 @pytest.mark.shows("ListOffsets", "ListOffsets.offset")
+@pytest.mark.marked(Sees.RECORD_RULES)
 def test_a_client_finds_the_first_record_at_or_after_a_timestamp(
     broker: Broker, client: StockClient, stamped: tuple[str, list[Record]]
 ) -> None:
@@ -97,6 +99,7 @@ def test_log_append_time_replaces_the_producers_timestamps(
     assert client.offset_for_time(broker.bootstrap, topic, 1, after_ms + 60_000) is None
 
 
+@pytest.mark.marked(Needs.AUTO_CREATION)
 def test_an_unknown_topic_is_created_by_the_first_record(
     broker: Broker, client: StockClient, unique: Callable[[str], str]
 ) -> None:

@@ -1,8 +1,8 @@
 """What the checks assume about the broker, so that none is blamed for its ordinary settings.
 
 Apache Kafka was recorded as one node with default settings, but for no initial rebalance delay.
-Where the broker is otherwise, the checks that would see it are not judged. The patterns here are
-searched in a test's id, or in a scenario's "SCENARIO/API STEP".
+Where the broker is otherwise, the checks that would see it are not judged. A doubt applies to a
+check or step by its marks, and to a step also by its API.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.common.releases.release import find_release
 from kbroker.compat import login
+from kbroker.compat.marks import Mark, Needs, Provokes, Sees
 from kbroker.compat.reports.circumstances import DENIALS, errors_met
 from kbroker.compat.reports.results import Check, Field, Outcome
 from kbroker.config.topic import group_keys, topic_keys
@@ -21,7 +22,7 @@ from .predating import Novelties, may_have_old_coordinator, without_predated
 from .target import DEFAULT_SOURCE
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator
 
     from kbroker.compat.differential.recording import Recording
     from kbroker.compat.differential.scenario_runner import Observations
@@ -29,78 +30,63 @@ if TYPE_CHECKING:
     from .plan import RunPlan
     from .target import Target
 
-DISPOSABLE = "needs --disposable"
-ONE_BROKER = "assumes a cluster of one broker"
+    Subjects = Collection[Mark | str]  # marks, the names of APIs, and TEST
+
+DISPOSABLE, ONE_BROKER = Needs.DISPOSABLE.value, Needs.ONE_BROKER.value
+TEST = "every test"
 AUTO_CREATION = "auto.create.topics.enable"
 PROTOCOLS = "group.coordinator.rebalance.protocols"
 
-# The guard stops the heart of these, and what remains would mean nothing.
-CHANGING = (
-    r"^(frames\.(?!pipelined)|features\.|quotas\.|log_dirs\.|group_offsets\.unnamed)"
-    r"|^(boundaries|twice)\."  # extreme values in every field, of which some brokers die
-    r"|^twice_groups\.protocols"  # kills kfake, and leaves a group that Kafka cannot delete
-    r"|^admin\.config_resources/\S+ v\d( \[(16)?\]|$)"
-)
-STUCK_IN_THE_OLD_COORDINATOR = r"^groups\.unreadable"  # its groups cannot be deleted there
-# These would wait in vain, so they do not start.
-NEED_AUTO_CREATION = r"^metadata\.auto_created|^behaviour\.topics/.*auto|created_by_the_first"
-NEED_DELETION = r"^deleted_topics|delete|made_again|come_and_go|that_change"
-NEED_THE_CONSUMER_PROTOCOL = r"^(behaviour\.)?consumer_|/ConsumerGroup"
-NEED_ONE_BROKER = (
-    r"^(boundaries|consumer_|group|share_|static_|streams_|transactions|twice\.|twice_groups"
-    r"|deleted_topics\.used|frames\.of_|metadata\.auto_created|topics\.made_again"
-    r"|twice_admin\.(created|more_partitions)|behaviour\.topics/test_create_partitions_grows)"
-)
-# These run, and only a difference is not judged.
-SEE_OTHER_BROKERS = (
-    r"Quorum|CreateTopics|CreatePartitions|Reassignments|ElectLeaders|^(behaviour\.)?topics"
-    r"|^behaviour\.cluster|describes_the_cluster|invalid_admin_requests"
-)
 # Kafka verifies concurrent transactional writes together, and the version of the first selects the
 # error of all. A behaviour test retries, and so can tell the two apart.
 VERIFIED = ("Produce", "TxnOffsetCommit")
 UNVERIFIED_CODES = {"INVALID_TXN_STATE", "TRANSACTION_ABORTABLE"}
 MISROUTED = {"NOT_COORDINATOR", "NOT_LEADER_OR_FOLLOWER"}
-SEE_THE_SHARE_TOPIC = r"^metadata\.by_name/Metadata .*__share_grou"
-SEE_THE_NODE_ID = r"/DescribeConfigs .*resource (4|8) "
-# TLS cannot close half a connection, and a certificate need not name the host's IP addresses.
-SEE_A_LOGIN = r"Sasl|Token|gone_members/.*(queued|\[end)|^behaviour\.addresses"
-SEE_SETTINGS = {
-    r"authorizer\.class\.name": r"Acls|operations",
-    r"broker\.rack": r"^behaviour\.cluster/",
-    r"group\.(consumer|coordinator)\.": r"^(behaviour\.)?consumer_|ConsumerGroup",
-    r"group\.streams\.": r"^streams_|StreamsGroup",
-    r"(group\.)?share\.": r"^(behaviour\.)?share_",
-    r"group\.m(in|ax)\.": r"JoinGroup|^groups\.sessions|^(behaviour|clients)\.(groups|gone)",
-    r"offset\.metadata\.": r"OffsetCommit|OffsetFetch|offset_commits",
-    r"transaction\.(max|partition|two|abort)": r"transaction|Txn|InitProducerId|fencing",
-    r"log\.message\.timestamp\.after": r"timestamp|past_the_last_stable|^old_formats\.",
-    r"log\.message\.timestamp\.(?!after)|message\.max\.bytes": (
-        r"produce|Produce|timestamp|codecs|offsets"
-    ),
-    r"(compression\.type|log\.cleanup\.policy)": r"produce|Produce|Fetch|ListOffsets|^[bc]\w+\.",
-    r"num\.partitions|default\.replication": (
-        r"CreateTopics|topics|auto_created|^streams_|describes_its_own"
-    ),
-    r"offsets\.topic\.num": r"describes_its_own",
-    r"log\.(?!retention\.check)|message\.max|min\.in|unclean": r"^(behaviour|clients)\..*config",
+REPLICAS = (Sees.OTHER_BROKERS, "DescribeQuorum")
+TOKENS = (f"{verb}DelegationToken" for verb in ("Create", "Renew", "Expire", "Describe"))
+LOGIN = (Sees.LOGIN, "SaslHandshake", "SaslAuthenticate", *TOKENS)
+CONSUMER_GROUPS = (Sees.CONSUMER_GROUPS, "ConsumerGroupHeartbeat", "ConsumerGroupDescribe")
+STREAMS_GROUPS = (Sees.STREAMS_GROUPS, "StreamsGroupHeartbeat", "StreamsGroupDescribe")
+TRANSACTIONS = (
+    *(Sees.TRANSACTIONS, "InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "EndTxn"),
+    *("TxnOffsetCommit", "WriteTxnMarkers", "DescribeTransactions", "ListTransactions"),
+)
+RECORDS = (Sees.RECORD_RULES, "Produce", "ListOffsets")
+FEATURES = (Sees.FEATURES, "ApiVersions")
+# By a pattern for the start of a broker's config.
+SEE_SETTINGS: dict[str, Subjects] = {
+    r"authorizer\.class\.name": ("CreateAcls", "DescribeAcls", "DeleteAcls"),
+    r"broker\.rack": (Sees.RACK,),
+    r"group\.(consumer|coordinator)\.": CONSUMER_GROUPS,
+    r"group\.streams\.": STREAMS_GROUPS,
+    r"(group\.)?share\.": (Sees.SHARE_GROUPS,),
+    r"group\.m(in|ax)\.": (Sees.GROUP_LIMITS, "JoinGroup"),
+    r"offset\.metadata\.": (Sees.COMMIT_METADATA, "OffsetCommit", "TxnOffsetCommit", "OffsetFetch"),
+    r"transaction\.(max|partition|two|abort)": TRANSACTIONS,
+    r"log\.message\.timestamp\.after": (Sees.FUTURE_TIMESTAMPS,),
+    r"log\.message\.timestamp\.(?!after)|message\.max\.bytes": (*RECORDS, Sees.FUTURE_TIMESTAMPS),
+    r"compression\.type|log\.cleanup\.policy": (*RECORDS, "Fetch", "DescribeProducers", TEST),
+    r"num\.partitions|default\.replication": (Sees.TOPIC_DEFAULTS, "CreateTopics"),
+    r"offsets\.topic\.num": (Sees.OFFSETS_TOPIC,),
+    r"log\.(?!retention\.check)|message\.max|min\.in|unclean": (Sees.CONFIGS,),
 }
-SEE_THE_FEATURES = r"^features\.|ApiVersions"
-SEE_FEATURES = {
-    "metadata.version": SEE_THE_FEATURES,
-    "transaction.version": r"transaction|Txn|InitProducerId|ApiVersions",
-    "group.version": r"consumer_|ConsumerGroup|ApiVersions",
-    "share.version": r"share_|ApiVersions",
-    "streams.version": r"streams_|StreamsGroup|ApiVersions",
-    "eligible.leader.replicas.version": r"ApiVersions|^all_keys|Configs",
-    "kraft.version": r"ApiVersions|Quorum|Voter|^features\.",
+SEE_FEATURES: dict[str, Subjects] = {
+    "metadata.version": (),
+    "transaction.version": TRANSACTIONS,
+    "group.version": CONSUMER_GROUPS,
+    "share.version": (Sees.SHARE_GROUPS,),
+    "streams.version": STREAMS_GROUPS,
+    "eligible.leader.replicas.version": (
+        *(Sees.MIN_ISR, "DescribeConfigs", "AlterConfigs", "IncrementalAlterConfigs"),
+    ),
+    "kraft.version": ("DescribeQuorum", "AddRaftVoter", "RemoveRaftVoter", "UpdateRaftVoter"),
 }
 
 
 @dataclass(frozen=True)
 class Doubt:
     reason: str
-    pattern: str
+    subjects: Subjects
     prevents: bool = False  # whether the check must not even start
 
 
@@ -125,26 +111,25 @@ class Doubts:
             if any(synonym.name in touched for synonym in key.synonyms)
         }
 
-    def against(self, name: str) -> str:
+    def against(self, subjects: Subjects) -> str:
         """Return why a test, scenario or step cannot be judged whatever it gives, or ""."""
-        reasons = (d.reason for d in self._doubts if d.prevents and re.search(d.pattern, name))
-        return next(reasons, "")
+        return _first_reason([one for one in self._doubts if one.prevents], subjects)
 
-    def reconsidered(self, check: Check) -> Check:
+    def reconsidered(self, check: Check, marks: Collection[Mark] = ()) -> Check:
         """Return the check without the differences that the broker's age or settings explain."""
         if self._novelties:
             check = without_predated(check, self._novelties.explaining)
         kept, reason = [], ""
         for one in check.differences:
-            name = check.id if "/test_" in check.id else _step_name(check.id, one.step)
-            found = next((d.reason for d in self._doubts if re.search(d.pattern, name)), "")
+            subjects = {*marks, *one.marks, TEST if "/test_" in check.id else one.api}
+            found = _first_reason(self._doubts, subjects)
             errors = errors_met(one)
             if self.has_acls and errors & DENIALS:
                 found = found or f"the login lacks rights: {min(errors & DENIALS)}"
             if {(f.path, bool(f.expected)) for f in one.fields} == {("throttle_time_ms", False)}:
                 found = found or "a quota throttles the run"
-            paths = [f.path or name for f in one.fields] or [name]
-            if self.has_acls and all("authorized_operations" in path for path in paths):
+            lists_operations = {"authorized_operations" in f.path for f in one.fields} == {True}
+            if self.has_acls and (lists_operations or Sees.OPERATIONS in subjects):
                 found = found or "the login lacks rights: the broker lists fewer operations"
             if one.fields and all(map(self._is_the_node_id_by_chance, one.fields)):
                 found = found or "needs a broker with node id 1"
@@ -152,7 +137,8 @@ class Doubts:
                 {str(f.expected), str(f.actual)} == UNVERIFIED_CODES for f in one.fields
             ):
                 found = found or "on Kafka, a concurrent request can decide between these errors"
-            if len(self._node_ids) > 1 and one.failure and errors & MISROUTED:
+            is_misrouted = one.failure and errors & MISROUTED and Provokes.MISROUTING not in marks
+            if len(self._node_ids) > 1 and is_misrouted:
                 found = found or ONE_BROKER
             if found:
                 reason = found
@@ -210,8 +196,8 @@ def _without_other_brokers(observed: Observations) -> Observations:
     return replace(observed, transcript=transcript)
 
 
-def _step_name(check_id: str, step: str) -> str:
-    return "/".join(check_id.split("/")[:2]) + f" {step}"
+def _first_reason(doubts: list[Doubt], subjects: Subjects) -> str:
+    return next((d.reason for d in doubts if any(one in subjects for one in d.subjects)), "")
 
 
 def _touched_settings(target: Target, recording: Recording) -> dict[str, bool]:
@@ -234,10 +220,10 @@ def _recorded(recording: Recording, scenario: str, step: str) -> Any:
 
 
 def _of_settings(touched: dict[str, bool]) -> Iterator[Doubt]:
-    for keys, pattern in SEE_SETTINGS.items():
+    for keys, subjects in SEE_SETTINGS.items():
         for name, differs in touched.items():
-            if re.match(keys, name) and (differs or "config" in pattern):
-                yield Doubt(f"assumes the default of {name}", pattern)
+            if re.match(keys, name) and (differs or Sees.CONFIGS in subjects):
+                yield Doubt(f"assumes the default of {name}", subjects)
 
 
 def _of_the_cluster(plan: RunPlan, target: Target, recording: Recording) -> Iterator[Doubt]:
@@ -245,31 +231,30 @@ def _of_the_cluster(plan: RunPlan, target: Target, recording: Recording) -> Iter
         return target.settings.get(name, (None,))[0]
 
     if not plan.is_disposable:
-        yield Doubt(DISPOSABLE, CHANGING, prevents=True)
+        yield Doubt(DISPOSABLE, [Needs.DISPOSABLE], prevents=True)
         if may_have_old_coordinator(find_release(plan.release), target):
-            yield Doubt(DISPOSABLE, STUCK_IN_THE_OLD_COORDINATOR, prevents=True)
-    yield Doubt("assumes that no share group has been used", SEE_THE_SHARE_TOPIC)
+            yield Doubt(DISPOSABLE, [Needs.NEW_COORDINATOR], prevents=True)
+    yield Doubt("assumes that no share group has been used", [Sees.SHARE_TOPIC])
     if len(target.nodes) > 1:
-        yield Doubt(ONE_BROKER, NEED_ONE_BROKER, prevents=True)
-        yield Doubt(ONE_BROKER, SEE_OTHER_BROKERS)
-    if value(AUTO_CREATION) != "true":
-        reason = f"needs {AUTO_CREATION}=true"
-        yield Doubt(reason, NEED_AUTO_CREATION, prevents=value(AUTO_CREATION) is not None)
+        yield Doubt(ONE_BROKER, [Needs.ONE_BROKER], prevents=True)
+        yield Doubt(ONE_BROKER, REPLICAS)
+    if (creates := value(AUTO_CREATION)) != "true":
+        yield Doubt(Needs.AUTO_CREATION.value, [Needs.AUTO_CREATION], prevents=creates is not None)
     protocols = value(PROTOCOLS), find_release(plan.release).key("BROKER", PROTOCOLS).default
     is_on, is_on_by_default = (one is None or "consumer" in one.lower() for one in protocols)
     if is_on_by_default and not is_on:
-        yield Doubt(f"needs consumer in {PROTOCOLS}", NEED_THE_CONSUMER_PROTOCOL, prevents=True)
+        yield Doubt(f"needs consumer in {PROTOCOLS}", CONSUMER_GROUPS, prevents=True)
     if value("delete.topic.enable") == "false":
-        yield Doubt("needs delete.topic.enable=true", NEED_DELETION, prevents=True)
+        yield Doubt(Needs.DELETION.value, [Needs.DELETION, "DeleteTopics"], prevents=True)
     if str(target.node_id) != recording.settings.get("node.id", "1"):
-        yield Doubt("needs a broker with node id 1", SEE_THE_NODE_ID)
+        yield Doubt("needs a broker with node id 1", [Sees.NODE_ID])
     if login.chosen() is not None:
-        yield Doubt("assumes a connection without a login", SEE_A_LOGIN)
+        yield Doubt("assumes a connection without a login", LOGIN)
     for name, level in _recorded_levels(recording).items():
         if target.features and target.features.get(name, 0) != level and name in SEE_FEATURES:
             # A broker that predates a feature is judged by the versions that it has.
-            pattern = SEE_FEATURES[name] if name in target.features else SEE_THE_FEATURES
-            yield Doubt(f"assumes {name} at level {level}", pattern)
+            subjects = SEE_FEATURES[name] if name in target.features else ()
+            yield Doubt(f"assumes {name} at level {level}", [*FEATURES, *subjects])
 
 
 def _recorded_levels(recording: Recording) -> dict[str, int]:

@@ -108,7 +108,7 @@ class Observer:
         else:
             difference = self._difference(call.excinfo, is_setup=call.when == "setup")
             if not difference.is_preparation:
-                shows, marks = (_declared(item, name) for name in ("shows", "marked"))
+                shows, marks = (declared(item, name) for name in ("shows", "marked"))
                 difference = replace(difference, shows=shows, marks=marks | difference.marks)
             check.differences.append(difference)
             if difference.is_preparation:
@@ -169,7 +169,7 @@ class Observer:
         )
 
 
-def _declared(item: pytest.Item, marker: str) -> frozenset[Any]:
+def declared(item: pytest.Item, marker: str) -> frozenset[Any]:
     return frozenset(one for mark in item.iter_markers(marker) for one in mark.args)
 
 

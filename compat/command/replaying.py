@@ -81,7 +81,7 @@ class Replays:
         plan, target = self._plan, self._plan.target
         assert target is not None
         versions = askable(self._recording.served, target.served)
-        reason = self.doubts.against(scenario.name)
+        reason = self.doubts.against(scenario.marks)
         if scenario.name.startswith(SECURED):
             reason = why_not_runnable(scenario, target)
         if scenario.alone and not plan.is_disposable:
@@ -110,9 +110,7 @@ class Replays:
             ours = steps.get(key)
             if is_cut_short if ours is None else ours.answer == WITHHELD:
                 reason = DISPOSABLE
-            elif ours is None or not (
-                reason := self.doubts.against(f"{scenario.name}/{ours.api} {ours.step}")
-            ):
+            elif ours is None or not (reason := self.doubts.against({*ours.marks, ours.api})):
                 continue
             reasons[entry.api, entry.version] = reason
             left_out.add(key)
@@ -142,4 +140,4 @@ class Replays:
                 earlier = self.doubts.without_settings(earlier)
                 why = as_recorded(recording.software, earlier, observed)
                 checks = [without_predated(check, why) for check in checks]
-        return [self.doubts.reconsidered(check) for check in checks]
+        return [self.doubts.reconsidered(check, scenario.marks) for check in checks]

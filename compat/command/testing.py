@@ -19,7 +19,7 @@ from kbroker.wire.api_keys import ApiKey
 
 from .plan import DONE, PLANNED
 from .predating import may_have_old_coordinator
-from .pytest_checks import Observer, planned_check
+from .pytest_checks import Observer, declared, planned_check
 from .slowness import Position
 
 if TYPE_CHECKING:
@@ -78,6 +78,7 @@ class _Tests:
         self._plan = plan
         self._run = run
         self._doubts = doubts
+        self._marks: frozenset[Any] = frozenset()  # of the running test
 
     def pytest_configure(self, config: pytest.Config) -> None:
         config.option.restart = self._restart  # for the tests with the marker `restarts`
@@ -120,7 +121,7 @@ class _Tests:
         if refusal := RawClient.terms.guard.refusal:
             check = Check(check.id, check.area, reason=f"needs --disposable: {refusal}")
         else:
-            check = self._doubts.reconsidered(check)
+            check = self._doubts.reconsidered(check, self._marks)
         self._plan.emit(DONE, [check])
 
     def _why_not(self, item: pytest.Item, check: Check) -> str:
@@ -136,7 +137,7 @@ class _Tests:
         chosen = login.chosen()
         if check.area == "clients" and chosen and chosen.unusable_by_clients:
             return chosen.unusable_by_clients
-        return self._doubts.against(check.id)
+        return self._doubts.against(declared(item, "marked"))
 
     def _run_batch(self, items: list[pytest.Item]) -> None:
         assert RawClient.terms is not None
@@ -145,6 +146,7 @@ class _Tests:
         for item, after in zip(items, following, strict=True):
             self._plan.begin(planned_check(item.nodeid))
             RawClient.terms.guard.refusal = ""
+            self._marks = declared(item, "marked")
             self._start_timer()
             try:
                 item.ihook.pytest_runtest_protocol(item=item, nextitem=after)

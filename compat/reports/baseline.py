@@ -22,7 +22,7 @@ from kbroker.compat.compare import ABSENT
 
 from .areas import AREAS
 from .impact import WORDING, is_error, leaf, outcome_of
-from .results import BROKER_FAILS, ORDER, Outcome, renamed
+from .results import BROKER_FAILS, ORDER, Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 
     from .results import Check, Difference, Field
 
+# Stored baselines may have the former name of a test.
+RENAMED = "every_advertised_api_version_returns", "every_advertised_version_of_common_apis_returns"
 FORMAT = 2  # format 1 has no patterns
 WILDCARD, STAR = re.compile(r"(?<!\\)\*"), r"\*"
 LINE_CHARACTERS_MAX = 120
@@ -299,7 +301,7 @@ def _entry(entry: dict[str, Any], where: str) -> Accepted:
         values = entry.get(key)
         if not (isinstance(values, list) and all(isinstance(one, str) for one in values)):
             raise ValueError(f"{where} needs `{key}`, a list of strings")
-        entry[key] = tuple(renamed(one.strip()) for one in values)
+        entry[key] = tuple(one.strip().replace(*RENAMED) for one in values)
     return Accepted(**entry)
 
 

@@ -159,13 +159,6 @@ class Run:
         self.checks = list({check.id: check for check in (*self.checks, *checks)}.values())
 
 
-def renamed(text: str) -> str:
-    """Replace the former name of a test, which baselines and command lines may still have."""
-    former = "test_every_advertised_api_version_returns"
-    return text.replace(former, "test_every_advertised_version_of_common_apis_returns")
-
-
 def selects(word: str, check_id: str) -> bool:
     """Return whether `word` is the id, or its start up to a dot, slash or opening bracket."""
-    word = renamed(word)
     return check_id == word or check_id.startswith((f"{word}.", f"{word}/", f"{word}["))

@@ -7,6 +7,7 @@ A scenario talks to one broker through a `Peer`, and runs once for each broker. 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from importlib import import_module
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -56,7 +57,7 @@ def scenario(
     def made(run: Callable[[Peer], None]) -> Scenario:
         module = run.__module__.rpartition(".")[2]
         lowest = tuple((since or {}).items())
-        own = frozenset((*marks, *run.__globals__.get("MARKS", ())))
+        own = frozenset((*marks, *getattr(import_module(run.__module__), "MARKS", ())))
         return Scenario(f"{module}.{run.__name__}", requests, run, in_turn, alone, lowest, own)
 
     return made
@@ -79,7 +80,6 @@ def secured_scenarios() -> list[Scenario]:
 
 def _scenarios_of(package: str) -> list[Scenario]:
     import pkgutil
-    from importlib import import_module
 
     found: list[Scenario] = []
     for module in pkgutil.iter_modules(import_module(package).__path__):

@@ -21,6 +21,7 @@ from kbroker.compat.differential.scenarios.produce import ends, read_back
 from kbroker.compat.differential.scenarios.topics import MISSING_BROKER
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic, new_producer
 from kbroker.compat.kit import request_for
+from kbroker.compat.marks import Needs
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
 )
@@ -217,6 +218,8 @@ def config_resources(peer: Peer) -> None:
             answer = peer.quietly(asked, version, ListConfigResourcesResponse)
             kinds = sorted({one.resource_type for one in answer.config_resources})
             peer.note(f"{step}: kinds", kinds)
+            if types in ([], [16]):  # the guard withholds the subscription
+                peer.mark(Needs.DISPOSABLE, since=-2)
     # It would match the clients of `features.telemetry`.
     peer.probe("no subscription", alter(16, peer.name("metrics"), ("interval.ms", DELETE, None)), 1)
     applied.wait()

@@ -13,6 +13,7 @@ from kbroker.compat.differential.config_requests import (
 )
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import make_topic
+from kbroker.compat.marks import Sees
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResourceResult,
@@ -47,7 +48,7 @@ OWN_KEYS = (
 )
 
 
-@scenario(DescribeConfigsRequest)
+@scenario(DescribeConfigsRequest, marks=[Sees.MIN_ISR])
 def of_a_broker(peer: Peer) -> None:
     version = peer.last(DescribeConfigsRequest)
     for step, kind, name in (

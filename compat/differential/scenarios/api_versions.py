@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.marks import Sees
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.describe_cluster import (
     DescribeClusterRequest,
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
 
-@scenario(ApiVersionsRequest)
+@scenario(ApiVersionsRequest, marks=[Sees.FEATURES])
 def versions(peer: Peer) -> None:
     """Send valid and invalid client software names and versions (KIP-511)."""
     names = ["client", "a", "with-dash.and.dot", "", " ", "-x", "x-", "a b", "ünicode", "a" * 300]

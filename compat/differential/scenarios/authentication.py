@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.marks import Unsent
+from kbroker.compat.marks import Sees, Unsent
 from kbroker.wire.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     ScramCredentialDeletion,
@@ -77,7 +77,7 @@ def scram_users(peer: Peer) -> None:
     await_credentials(0)
 
 
-@scenario(SaslAuthenticateRequest, marks=[Unsent.NO_HANDSHAKE])
+@scenario(SaslAuthenticateRequest, marks=[Sees.LOGIN, Unsent.NO_HANDSHAKE])
 def without_sasl(peer: Peer) -> None:
     for version in peer.shared(SaslAuthenticateRequest):
         peer.probe(f"v{version} a token", SaslAuthenticateRequest(auth_bytes=b"\0a\0b"), version)

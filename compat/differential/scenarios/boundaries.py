@@ -12,7 +12,7 @@ from kbroker.compat.differential.group_requests import await_coordinator
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import batch, make_topic
 from kbroker.compat.differential.transactional_producer import await_transactions
-from kbroker.compat.marks import Unsent
+from kbroker.compat.marks import Needs, Unsent
 from kbroker.compat.tree import fields_in
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.schema import FIXED, Field
@@ -147,7 +147,7 @@ CODES: dict[str, object] = {
 # With an empty name, these mean everything, or the group whose id is empty.
 NAMED = ("group_id", "groups", "groups_names", "topics")
 SIGNED = {"int8": 7, "int16": 15, "int32": 31, "int64": 63}
-MARKS = [Unsent.EXTREME]
+MARKS = [Unsent.EXTREME, Needs.DISPOSABLE, Needs.ONE_BROKER]
 
 
 def filled(peer: Peer, struct: Struct, version: int) -> None:

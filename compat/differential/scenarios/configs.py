@@ -23,7 +23,7 @@ from kbroker.compat.differential.config_requests import (
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.topics import CONFIGS
 from kbroker.compat.differential.topic_requests import make_topic
-from kbroker.compat.marks import Rule
+from kbroker.compat.marks import Rule, Sees
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -98,6 +98,8 @@ def described(peer: Peer) -> None:
         ):
             asked = describe(kind, name, synonyms=True)
             peer.probe(f"{v}resource {kind} {name!r}", asked, version)
+            if kind in (BROKER, BROKER_LOGGER):
+                peer.mark(Sees.NODE_ID)
         peer.probe(v + "logger", describe(BROKER_LOGGER, broker, ["root"], synonyms=True), version)
         if version >= 3:
             for kind, name, keys in (

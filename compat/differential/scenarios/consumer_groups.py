@@ -15,6 +15,7 @@ from kbroker.compat.differential.transactional_producer import (
     commit_request,
 )
 from kbroker.compat.kit import request_for
+from kbroker.compat.marks import Needs, Sees
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.consumer_members import Group
     from kbroker.compat.differential.peer import Peer
 
+MARKS = [Needs.ONE_BROKER, Sees.CONSUMER_GROUPS]
 APIS = (ConsumerGroupHeartbeatRequest, ConsumerGroupDescribeRequest)
 
 
@@ -126,7 +128,7 @@ def static_members(peer: Peer) -> None:
     group.settle("removed", other)
 
 
-@scenario(*APIS)
+@scenario(*APIS, marks=[Needs.DELETION])
 @unless_turned_off
 def topics_that_change(peer: Peer) -> None:
     stage = Stage(peer)

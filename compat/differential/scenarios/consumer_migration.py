@@ -16,6 +16,7 @@ from kbroker.compat.differential.group_requests import (
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.consumer_groups import APIS
 from kbroker.compat.differential.scenarios.group_offsets import fetch
+from kbroker.compat.marks import Needs, Sees
 from kbroker.wire.codec import encode
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -27,6 +28,8 @@ from kbroker.wire.records.consumer_protocol_assignment import (
 if TYPE_CHECKING:
     from kbroker.compat.differential.consumer_members import Group
     from kbroker.compat.differential.peer import Peer
+
+MARKS = [Needs.ONE_BROKER, Sees.CONSUMER_GROUPS]
 
 
 class Classic(Member):

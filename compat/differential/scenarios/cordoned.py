@@ -8,6 +8,7 @@ from kbroker.compat.differential.config_requests import BROKER, DELETE, SET, alt
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.topics import create, new
 from kbroker.compat.differential.topic_requests import make_topic
+from kbroker.compat.marks import Sees
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
     CreatePartitionsRequest,
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
     in_turn=True,
     alone=True,
     since={DescribeLogDirsRequest: 5},
+    marks=[Sees.OTHER_BROKERS],
 )
 def everywhere(peer: Peer) -> None:
     node = node_id(peer)

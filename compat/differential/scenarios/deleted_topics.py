@@ -20,6 +20,7 @@ from kbroker.compat.differential.topic_requests import (
     produce_request,
     usable,
 )
+from kbroker.compat.marks import Needs
 from kbroker.compat.placing import placed
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
@@ -62,6 +63,7 @@ def use(peer: Peer, when: str, topic: Topic, group: str) -> None:
     FetchRequest,
     OffsetCommitRequest,
     OffsetFetchRequest,
+    marks=[Needs.DELETION, Needs.ONE_BROKER],
 )
 def used(peer: Peer) -> None:
     """Use a topic before its deletion, after it, and after the name is reused."""
@@ -86,7 +88,7 @@ def used(peer: Peer) -> None:
     use(peer, "made again, the new id", other, group)
 
 
-@scenario(DeleteTopicsRequest, FetchRequest)
+@scenario(DeleteTopicsRequest, FetchRequest, marks=[Needs.DELETION])
 def under_a_fetch(peer: Peer) -> None:
     """Delete a topic while a fetch waits for its records."""
     for version in peer.spanning(FetchRequest, 4, 11, 12, 13):

@@ -16,6 +16,7 @@ from kbroker.compat.differential.config_requests import (
     node_id,
 )
 from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.marks import Needs, Sees
 from kbroker.storage.record.compression import Codec, compress
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.add_raft_voter import (
@@ -48,6 +49,7 @@ from kbroker.wire.messages.update_features import (
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
+MARKS = [Needs.DISPOSABLE, Sees.FEATURES]
 MV, ELR, KRAFT = "metadata.version", "eligible.leader.replicas.version", "kraft.version"
 # With levels that one release has, and an older one has not.
 LEVELS = {

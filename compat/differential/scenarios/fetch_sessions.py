@@ -17,6 +17,7 @@ from kbroker.compat.differential.topic_requests import (
     make_topic,
     usable,
 )
+from kbroker.compat.marks import Needs
 from kbroker.compat.placing import placed
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
@@ -129,7 +130,7 @@ def misused(peer: Peer) -> None:
         peer.probe(v + "a session of nothing", fetch(epoch=0), version)
 
 
-@scenario(FetchRequest, DeleteTopicsRequest, CreateTopicsRequest)
+@scenario(FetchRequest, DeleteTopicsRequest, CreateTopicsRequest, marks=[Needs.DELETION])
 def topics_come_and_go(peer: Peer) -> None:
     """Delete and recreate a topic of a session."""
     for version in peer.spanning(FetchRequest, NAMES_LAST):

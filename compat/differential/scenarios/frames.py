@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from kbroker.compat.differential.config_requests import GROUP
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.kit.frames import sized
-from kbroker.compat.marks import Unsent
+from kbroker.compat.marks import Needs, Sees, Unsent
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codec import encode
 from kbroker.wire.frame import request_header
@@ -149,31 +149,31 @@ def overwritten(peer: Peer, keys: range) -> None:
             send(f"{name} ff at {place}", sized(header + changed))
 
 
-@scenario(ApiVersionsRequest)
+@scenario(ApiVersionsRequest, marks=[Needs.DISPOSABLE, Needs.ONE_BROKER])
 def of_records(peer: Peer) -> None:
     damaged(peer, range(0, 8))
     overwritten(peer, range(0, 8))
 
 
-@scenario(ApiVersionsRequest)
+@scenario(ApiVersionsRequest, marks=[Needs.DISPOSABLE, Needs.ONE_BROKER])
 def of_groups(peer: Peer) -> None:
     damaged(peer, range(8, 18))
     overwritten(peer, range(8, 18))
 
 
-@scenario(ApiVersionsRequest)
+@scenario(ApiVersionsRequest, marks=[Needs.DISPOSABLE, Needs.ONE_BROKER])
 def of_topics(peer: Peer) -> None:
     damaged(peer, range(18, 32))
     overwritten(peer, range(18, 32))
 
 
-@scenario(ApiVersionsRequest)
+@scenario(ApiVersionsRequest, marks=[Needs.DISPOSABLE, Needs.ONE_BROKER])
 def of_administrators(peer: Peer) -> None:
     damaged(peer, range(32, 100))
     overwritten(peer, range(32, 100))
 
 
-@scenario(ApiVersionsRequest, MetadataRequest)
+@scenario(ApiVersionsRequest, MetadataRequest, marks=[Needs.DISPOSABLE])
 def headers(peer: Peer) -> None:
     for key in (*range(-1, 95), 1000, 32767, -32768):
         served = peer.versions.get(key)
@@ -186,6 +186,7 @@ def headers(peer: Peer) -> None:
             frame = struct.pack(">hhih", key, version, 7, -1) + b"\0" * 8
             if key == ApiKey.API_VERSIONS:
                 peer.exchange(f"ApiVersions v{version}", sized(frame), connection="frames")
+                peer.mark(Sees.FEATURES)
             else:
                 peer.outcome(f"key {key} v{version}", sized(frame), "frames")
     head = struct.pack(">hhi", ApiKey.METADATA, 1, 7)
@@ -206,7 +207,7 @@ def headers(peer: Peer) -> None:
         peer.outcome(f"header cut at {size}", sized((head + b"\0\0")[:size]), "frames")
 
 
-@scenario(ApiVersionsRequest)
+@scenario(ApiVersionsRequest, marks=[Needs.DISPOSABLE])
 def sizes(peer: Peer) -> None:
     for size in (-1, -(2**31), 0, 104_857_601, 2**31 - 1):
         peer.outcome(f"a frame of {size}", struct.pack(">i", size), "frames")
@@ -225,7 +226,7 @@ def sizes(peer: Peer) -> None:
     peer.outcome("TLS", tls, "frames")
 
 
-@scenario(ApiVersionsRequest, ListConfigResourcesRequest)
+@scenario(ApiVersionsRequest, ListConfigResourcesRequest, marks=[Needs.DISPOSABLE])
 def too_much(peer: Peer) -> None:
     """Send arrays and tagged sections around the decoder's limits, in releases that have any."""
     version = 1

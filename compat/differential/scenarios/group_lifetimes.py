@@ -24,7 +24,7 @@ from kbroker.compat.differential.transactional_producer import (
     commit_request,
 )
 from kbroker.compat.kit import request_for
-from kbroker.compat.marks import Newer
+from kbroker.compat.marks import Needs, Newer
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
     from kbroker.compat.differential.topic_requests import Topic
 
+MARKS = [Needs.ONE_BROKER]
 ASSIGNORS = ("range", "roundrobin", "sticky", "cooperative-sticky", "stream")
 
 
@@ -70,7 +71,7 @@ def offsets_deleted(peer: Peer) -> None:
             describe(peer, f"{label}: {step}", one.group)
 
 
-@scenario(*NEEDED, DeleteTopicsRequest, alone=True, in_turn=True)
+@scenario(*NEEDED, DeleteTopicsRequest, alone=True, in_turn=True, marks=[Needs.DELETION])
 def topic_deleted(peer: Peer) -> None:
     """Delete a topic for which some groups have offsets."""
     topic, other = make_topic(peer, "one"), make_topic(peer, "other")

@@ -16,6 +16,7 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.groups import describe
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
 from kbroker.compat.kit import request_for
+from kbroker.compat.marks import Needs
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest
@@ -33,6 +34,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.compat.differential.peer import Peer
+
+MARKS = [Needs.ONE_BROKER]
 
 
 def fetch(
@@ -207,7 +210,13 @@ def listed(peer: Peer) -> None:
             peer.note(f"v{version} {states} {types}", [answer.error_code, sorted(own)])
 
 
-@scenario(OffsetCommitRequest, OffsetFetchRequest, DeleteGroupsRequest, in_turn=True)
+@scenario(
+    OffsetCommitRequest,
+    OffsetFetchRequest,
+    DeleteGroupsRequest,
+    in_turn=True,
+    marks=[Needs.DISPOSABLE],
+)
 def unnamed(peer: Peer) -> None:
     """Use the group with the empty id. A broker has only one, so the sides take turns."""
     topic = make_topic(peer, "unnamed")

@@ -20,6 +20,7 @@ from kbroker.compat.differential.group_requests import (
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import make_topic
 from kbroker.compat.kit import request_for
+from kbroker.compat.marks import Needs
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
@@ -45,6 +46,7 @@ if TYPE_CHECKING:
 
     Into = Callable[[Peer, Member, Member], None]
 
+MARKS = [Needs.ONE_BROKER]
 NEEDED = (
     JoinGroupRequest,
     SyncGroupRequest,

@@ -17,6 +17,7 @@ from kbroker.compat.differential.group_requests import (
 )
 from kbroker.compat.differential.peer import SILENCE_S
 from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.marks import Needs, Sees
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -28,6 +29,7 @@ from kbroker.wire.messages.sync_group import SyncGroupRequest
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
+MARKS = [Needs.ONE_BROKER]
 # Subscriptions of the consumer protocol: a version, topics, user data.
 UNREADABLE = {
     "empty": b"",
@@ -219,7 +221,7 @@ def rebalances(peer: Peer) -> None:
     describe(peer, "at the end", group)
 
 
-@scenario(JoinGroupRequest)
+@scenario(JoinGroupRequest, marks=[Needs.NEW_COORDINATOR])
 def unreadable(peer: Peer) -> None:
     """Join with unreadable subscriptions. Apache Kafka 4.3 never responds to the last one."""
     for step, metadata in UNREADABLE.items():
@@ -273,7 +275,7 @@ def protocols(peer: Peer) -> None:
     describe(peer, "connect", connect)
 
 
-@scenario(JoinGroupRequest, SyncGroupRequest, HeartbeatRequest)
+@scenario(JoinGroupRequest, SyncGroupRequest, HeartbeatRequest, marks=[Sees.GROUP_LIMITS])
 def sessions(peer: Peer) -> None:
     """Let sessions expire, including that of a pending member that never rejoins."""
     group, pending_group = peer.name("sessions"), peer.name("pending")

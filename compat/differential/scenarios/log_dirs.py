@@ -12,7 +12,7 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.produce import ends, read_back
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic
 from kbroker.compat.kit import request_for
-from kbroker.compat.marks import Unsent
+from kbroker.compat.marks import Needs, Unsent
 from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
     AlterReplicaLogDirsRequest,
@@ -24,6 +24,7 @@ from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest, Desc
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
+MARKS = [Needs.DISPOSABLE]
 LONG = 220  # a topic name too long for the directory name of a future log
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, make_topic, usable
 from kbroker.compat.kit import request_for
-from kbroker.compat.marks import Harmless, Unsent
+from kbroker.compat.marks import Harmless, Needs, Sees, Unsent
 from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequest,
     TopicRequest,
@@ -51,6 +51,7 @@ def by_name(peer: Peer) -> None:
             peer.probe(f"v{version} one missing", named([one, missing]), version)
             for name in BAD_NAMES:
                 peer.probe(f"v{version} {name[:12]!r} {len(name)}", named([name]), version)
+            peer.mark(Sees.SHARE_TOPIC)  # the last of these names
         if version >= 1:
             peer.probe(f"v{version} none", MetadataRequest(topics=[]), version)
         if version >= 8:
@@ -61,7 +62,7 @@ def by_name(peer: Peer) -> None:
             peer.probe(f"v{version} cluster operations", request, version)
 
 
-@scenario(MetadataRequest)
+@scenario(MetadataRequest, marks=[Needs.AUTO_CREATION, Needs.ONE_BROKER, Sees.TOPIC_DEFAULTS])
 def auto_created(peer: Peer) -> None:
     """Request unknown topics with auto-creation. Apache Kafka first reports them as unknown."""
     for version in peer.shared(MetadataRequest):

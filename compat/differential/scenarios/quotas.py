@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.client.admin.quotas import Entity, alteration_request
+from kbroker.compat.marks import Needs
 from kbroker.controller.quota_entities import (
     CLIENT_KEYS,
     CONNECTION_CREATION_RATE,
@@ -23,6 +24,8 @@ from . import scenario
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
+
+MARKS = [Needs.DISPOSABLE]
 
 
 @scenario(AlterClientQuotasRequest)

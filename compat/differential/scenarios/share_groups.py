@@ -13,7 +13,7 @@ from kbroker.compat.differential.scenarios.boundaries import SIGNED, fields, who
 from kbroker.compat.differential.scenarios.group_offsets import fetch
 from kbroker.compat.differential.share_members import Stage
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, make_topic
-from kbroker.compat.marks import Unsent
+from kbroker.compat.marks import Needs, Sees, Unsent
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.messages import write_share_group_state
 from kbroker.wire.messages.create_partitions import (
@@ -35,6 +35,8 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.share.apis import StateApi
     from kbroker.compat.differential.peer import Peer
     from kbroker.wire.schema import Field
+
+MARKS = [Needs.ONE_BROKER, Sees.SHARE_GROUPS]
 
 
 @scenario(ShareGroupHeartbeatRequest)

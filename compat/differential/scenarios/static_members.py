@@ -15,6 +15,7 @@ from kbroker.compat.differential.group_requests import (
 )
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.groups import describe
+from kbroker.compat.marks import Needs
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
 from kbroker.wire.messages.join_group import JoinGroupRequest
 from kbroker.wire.messages.leave_group import LeaveGroupRequest
@@ -23,6 +24,8 @@ from kbroker.wire.messages.sync_group import SyncGroupRequest
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
+
+MARKS = [Needs.ONE_BROKER]
 
 
 def formed(peer: Peer, group: str) -> tuple[Member, Member]:

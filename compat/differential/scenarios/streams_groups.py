@@ -19,6 +19,7 @@ from kbroker.compat.differential.transactional_producer import (
     commit_request,
 )
 from kbroker.compat.kit import request_for
+from kbroker.compat.marks import Needs, Sees
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
 from kbroker.wire.messages.streams_group_heartbeat import (
@@ -33,6 +34,7 @@ from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
+MARKS = [Needs.ONE_BROKER, Sees.STREAMS_GROUPS, Sees.TOPIC_DEFAULTS]
 APIS = (StreamsGroupHeartbeatRequest, StreamsGroupDescribeRequest)
 
 

@@ -9,6 +9,7 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.streams_groups import APIS
 from kbroker.compat.differential.streams_members import Application
 from kbroker.compat.differential.topic_requests import delete, make_topic
+from kbroker.compat.marks import Needs, Sees
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.differential.peer import Peer
 
+MARKS = [Needs.ONE_BROKER, Sees.STREAMS_GROUPS, Sees.TOPIC_DEFAULTS]
 COMPACTED = [KeyValue(key="cleanup.policy", value="compact")]
 
 
@@ -86,7 +88,7 @@ def internal_topics(peer: Peer) -> None:
         group.settle("created", one)
 
 
-@scenario(*APIS)
+@scenario(*APIS, marks=[Needs.DELETION])
 def topics_that_change(peer: Peer) -> None:
     stage = Stage(peer)
     group = Application(stage, "g", part(peer, "u", logs="l"))

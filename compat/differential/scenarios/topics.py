@@ -8,7 +8,7 @@ from kbroker.compat.differential.config_requests import node_id
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, await_end, make_topic, usable
 from kbroker.compat.kit import request_for
-from kbroker.compat.marks import Rule
+from kbroker.compat.marks import Needs, Rule, Sees
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
     CreatePartitionsRequest,
@@ -108,6 +108,7 @@ def created(peer: Peer) -> None:
         peer.probe(f"v{version} twice", create(new(name + "x"), new(name + "x", 3)), version)
         mixed = create(new(name), new(name + "new"), new("a b"), new(name + "r", 1, 3))
         peer.probe(f"v{version} mixed", mixed, version)
+        peer.mark(Sees.OTHER_BROKERS)
         for partitions, replication in (
             (-1, -1),
             (0, 1),
@@ -122,6 +123,8 @@ def created(peer: Peer) -> None:
         ):
             dry = create(new(peer.name("counts"), partitions, replication), dry=True)
             peer.probe(f"v{version} {partitions} x {replication}", dry, version)
+            if replication > 1:
+                peer.mark(Sees.OTHER_BROKERS)
         for wrong in NAMES:
             dry = create(new(wrong), dry=True)
             peer.probe(f"v{version} name {wrong[:12]!r} {len(wrong)}", dry, version)
@@ -187,7 +190,7 @@ def configs(peer: Peer) -> None:
             peer.probe(f"v{version} {key}={value}", create(topic, dry=True), version)
 
 
-@scenario(DeleteTopicsRequest)
+@scenario(DeleteTopicsRequest, marks=[Needs.DELETION])
 def deleted_by_name(peer: Peer) -> None:
     for version in peer.shared(DeleteTopicsRequest, last=5):
         one = make_topic(peer, f"one-{version}").name
@@ -205,7 +208,7 @@ def deleted_by_name(peer: Peer) -> None:
             peer.probe(f"v{version} {step}", request, version)
 
 
-@scenario(DeleteTopicsRequest)
+@scenario(DeleteTopicsRequest, marks=[Needs.DELETION])
 def deleted_by_id(peer: Peer) -> None:
     for version in peer.shared(DeleteTopicsRequest, first=6):
         topics = [make_topic(peer, f"by-id-{number}") for number in range(5)]
@@ -228,7 +231,12 @@ def deleted_by_id(peer: Peer) -> None:
             peer.probe(f"v{version} {step}", request, version)
 
 
-@scenario(CreateTopicsRequest, DeleteTopicsRequest, MetadataRequest)
+@scenario(
+    CreateTopicsRequest,
+    DeleteTopicsRequest,
+    MetadataRequest,
+    marks=[Needs.DELETION, Needs.ONE_BROKER],
+)
 def made_again(peer: Peer) -> None:
     """Delete and recreate a topic, which then has another id."""
     version = peer.last(MetadataRequest)

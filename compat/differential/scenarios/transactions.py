@@ -20,7 +20,7 @@ from kbroker.compat.differential.transactional_producer import (
     commit_request,
 )
 from kbroker.compat.kit.producers import BROKERS_ADD_VERSION
-from kbroker.compat.marks import Harmless, Newer, Unsent
+from kbroker.compat.marks import Harmless, Needs, Newer, Sees, Unsent
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.describe_transactions import DescribeTransactionsRequest
@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.differential.peer import Peer
 
+MARKS = [Needs.ONE_BROKER, Sees.TRANSACTIONS]
 TRANSACTIONS_SINCE = 3  # of Produce
 ADDS_SINCE = 12  # of Produce
 ADDS_GROUP_SINCE = 5  # of TxnOffsetCommit

@@ -17,7 +17,7 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.boundaries import BY_FIELD, OF_STREAMS, fields, whole
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
 from kbroker.compat.differential.transactional_producer import await_transactions
-from kbroker.compat.marks import Unsent
+from kbroker.compat.marks import Needs, Unsent
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ LEFT_OUT = {
     "UpdateFeatures * another feature": "a hash map's first is refused",
     "WriteTxnMarkers markers.topics*": "not answered: a partition that has two markers",
 }
-MARKS = [Unsent.TWICE]
+MARKS = [Unsent.TWICE, Needs.DISPOSABLE, Needs.ONE_BROKER]
 
 
 class Named(Topic):

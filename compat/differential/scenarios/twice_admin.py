@@ -32,7 +32,7 @@ from kbroker.compat.differential.topic_requests import (
     usable,
 )
 from kbroker.compat.kit import request_for
-from kbroker.compat.marks import Unsent
+from kbroker.compat.marks import Needs, Sees, Unsent
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -96,7 +96,7 @@ def named(peer: Peer, step: str, *topics: str) -> None:
     peer.probe(step, request, peer.last(MetadataRequest))
 
 
-@scenario(CreateTopicsRequest, MetadataRequest)
+@scenario(CreateTopicsRequest, MetadataRequest, marks=[Needs.ONE_BROKER, Sees.TOPIC_DEFAULTS])
 def created(peer: Peer) -> None:
     node = node_id(peer)
     for version in peer.shared(CreateTopicsRequest):
@@ -144,7 +144,7 @@ def created(peer: Peer) -> None:
                 peer.probe(f"v{version} {step} then", shown, peer.last(DescribeConfigsRequest))
 
 
-@scenario(CreatePartitionsRequest, MetadataRequest)
+@scenario(CreatePartitionsRequest, MetadataRequest, marks=[Needs.ONE_BROKER])
 def more_partitions(peer: Peer) -> None:
     node = node_id(peer)
 
@@ -167,7 +167,7 @@ def more_partitions(peer: Peer) -> None:
         named(peer, f"v{version}", one, two)
 
 
-@scenario(DeleteTopicsRequest, MetadataRequest)
+@scenario(DeleteTopicsRequest, MetadataRequest, marks=[Needs.DELETION])
 def deleted(peer: Peer) -> None:
     for version in peer.shared(DeleteTopicsRequest, last=5):
         first, second = (make_topic(peer, f"{name}-{version}").name for name in ("one", "two"))

@@ -19,7 +19,7 @@ from kbroker.compat.differential.scenarios.group_offsets import fetch, fetch_gro
 from kbroker.compat.differential.scenarios.groups import describe, join_at_last
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
 from kbroker.compat.kit import request_for
-from kbroker.compat.marks import Unsent
+from kbroker.compat.marks import Needs, Unsent
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
 LAST_WITHOUT_GROUPS = 7  # of OffsetFetch
-MARKS = [Unsent.TWICE]
+MARKS = [Unsent.TWICE, Needs.ONE_BROKER]
 
 
 @scenario(OffsetCommitRequest, OffsetFetchRequest)
@@ -127,7 +127,7 @@ def forgotten(peer: Peer) -> None:
         peer.probe(f"{step}: left", fetch(9, group, None), 9)
 
 
-@scenario(JoinGroupRequest)
+@scenario(JoinGroupRequest, marks=[Needs.DISPOSABLE])
 def protocols(peer: Peer) -> None:
     """Join with a duplicate protocol. If it is the only one, Apache Kafka never responds."""
     first, second, other = subscription("t"), subscription("u"), subscription("v")

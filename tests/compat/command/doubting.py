@@ -1,6 +1,7 @@
 """Builds the doubts about a broker, and checks for them to excuse."""
 
 from dataclasses import replace
+from importlib import import_module
 
 from kbroker.compat.command.assumptions import SEE_FEATURES, Doubts
 from kbroker.compat.command.plan import RunPlan
@@ -8,6 +9,7 @@ from kbroker.compat.command.target import DEFAULT_SOURCE, Target
 from kbroker.compat.differential.peer import Entry
 from kbroker.compat.differential.recording import Recording
 from kbroker.compat.differential.scenario_runner import Observations
+from kbroker.compat.differential.scenarios import all_scenarios
 from kbroker.compat.reports.results import Check, Outcome
 
 STATIC_SOURCE = 4
@@ -39,3 +41,21 @@ def doubts(settings=(), *, release="4.4", is_disposable=False, **fields):
 
 def differing(name, *differences):
     return Check(name, "", Outcome.DIFFERENT, differences=list(differences))
+
+
+def marks_of(check_id):
+    """Return the marks of a scenario, or of the only test whose name starts like the check's."""
+    name, _, part = check_id.partition("/")
+    folder, _, module = name.partition(".")
+    if folder not in ("behaviour", "clients"):
+        return next(one.marks for one in all_scenarios() if one.name == name)
+    module = import_module(f"kbroker.compat.{folder}.test_{module}")
+    (test,) = (one for key, one in vars(module).items() if key.startswith(part))
+    return marks_in(module, test)
+
+
+def marks_in(*owners):
+    """Return the marks that these modules and tests have from `pytest.mark.marked`."""
+    lists = [getattr(one, "pytestmark", []) for one in owners]
+    markers = [one for found in lists for one in (found if isinstance(found, list) else [found])]
+    return {mark for one in markers if one.name == "marked" for mark in one.args}

@@ -8,12 +8,15 @@ from kbroker.compat.command.testing import starts_early
 from kbroker.compat.differential.normal import Names
 from kbroker.compat.differential.peer import Entry
 from kbroker.compat.differential.scenario_runner import Observations
+from kbroker.compat.marks import Needs, Sees
 from kbroker.compat.reports.results import Difference, Field, Outcome
 from kbroker.local.settings import DEFAULTS
 
-from .doubting import LEVELS, differing, doubts
+from .doubting import LEVELS, differing, doubts, marks_of
 
 FETCH = "fetch.offsets/Fetch/v12"
+STEP = "metadata.by_id/{}/v1".format  # of a scenario without marks
+TEST = "behaviour.headers/test_a_metadata_response_header"  # a test without marks
 TWO_NODES = {1: ("a", 1), 2: ("b", 1)}
 OFFSET, THROTTLE = Field("base_offset", 0, 1), Field("throttle_time_ms", 0, 7)
 OPERATIONS = Field("topic_authorized_operations", 3576, 8)
@@ -25,10 +28,17 @@ def without_a_login(monkeypatch):
     monkeypatch.setattr(login, "chosen", lambda: None)
 
 
-def exemption(found, name, *fields, step="a", failure="", got=""):
-    """Return why one difference is not judged, or "" if it stays a difference."""
-    difference = Difference(step=step, fields=fields, failure=failure or got, codes=("NONE", got))
-    check = found.reconsidered(differing(name, difference))
+def exemption(found, name, *fields, marks=(), failure="", got=""):
+    """Return why one difference of a real check is not judged, or "" if it stays a difference."""
+    difference = Difference(
+        step="a",
+        api="Produce" if "/test_" in name else name.split("/")[1],
+        fields=fields,
+        failure=failure or got,
+        codes=("NONE", got),
+        marks=frozenset(marks),
+    )
+    check = found.reconsidered(differing(name, difference), marks_of(name))
     assert (check.outcome, check.differences) == (
         (Outcome.NOT_JUDGED, []) if check.reason else (Outcome.DIFFERENT, [difference])
     )
@@ -69,7 +79,7 @@ def test_a_refusal_is_excused_if_there_is_an_authorizer_or_a_login(monkeypatch):
     assert exemption(doubts({"authorizer.class.name": "a"}), FETCH, DENIED) == reason
     monkeypatch.setattr(login, "chosen", object)
     assert exemption(doubts(), FETCH, DENIED) == reason
-    assert exemption(doubts(), "a.b/SaslHandshake/v1", OFFSET).endswith("without a login")
+    assert exemption(doubts(), STEP("SaslHandshake"), OFFSET).endswith("without a login")
 
 
 def test_a_misrouted_request_is_excused_only_in_a_cluster():
@@ -79,37 +89,61 @@ def test_a_misrouted_request_is_excused_only_in_a_cluster():
 
 
 def test_another_node_id_excuses_only_the_descriptions_of_a_broker():
-    name, found = "a.b/DescribeConfigs/v4", doubts(node_id=7)
-    assert exemption(found, name, OFFSET, step="v4 resource 4 a") == "needs a broker with node id 1"
-    assert exemption(found, name, OFFSET, step="v4 resource 2 a") == ""
-    assert exemption(doubts(), name, OFFSET, step="v4 resource 4 a") == ""
+    name, found, marks = "configs.described/DescribeConfigs/v4", doubts(node_id=7), [Sees.NODE_ID]
+    assert exemption(found, name, OFFSET, marks=marks) == "needs a broker with node id 1"
+    assert exemption(found, name, OFFSET) == exemption(doubts(), name, OFFSET, marks=marks) == ""
 
 
 @pytest.mark.parametrize(
     ("setting", "name"),
     [
-        ("authorizer.class.name", "a.b/DescribeAcls/v3"),
-        ("broker.rack", "behaviour.cluster/test_a"),
-        ("group.consumer.assignors", "a.b/ConsumerGroupHeartbeat/v1"),
-        ("group.streams.max.size", "a.b/StreamsGroupHeartbeat/v0"),
-        ("group.share.max.size", "share_groups.a/ShareFetch/v1"),
-        ("group.min.session.timeout.ms", "a.b/JoinGroup/v9"),
-        ("offset.metadata.max.bytes", "a.b/OffsetCommit/v9"),
-        ("transaction.max.timeout.ms", "a.b/InitProducerId/v5"),
-        ("message.max.bytes", "a.b/Produce/v13"),
-        ("log.message.timestamp.type", "a.b/Produce/v13"),
-        ("log.message.timestamp.after.max.ms", "behaviour.produce_limits/test_a_timestamp"),
+        ("authorizer.class.name", STEP("DescribeAcls")),
+        ("broker.rack", "behaviour.cluster/test_describe_cluster_returns"),
+        ("group.consumer.assignors", STEP("ConsumerGroupHeartbeat")),
+        ("group.coordinator.threads", "consumer_groups.offsets/OffsetFetch/v9"),
+        ("group.streams.max.size", STEP("StreamsGroupHeartbeat")),
+        ("group.streams.max.size", "streams_groups.offsets/OffsetFetch/v9"),
+        ("group.share.max.size", "share_groups.members/ShareFetch/v1"),
+        ("group.min.session.timeout.ms", STEP("JoinGroup")),
+        ("group.max.size", "groups.sessions/Heartbeat/v4"),
+        ("group.max.size", "behaviour.gone_members/test_a_leave_group_queued"),
+        ("offset.metadata.max.bytes", STEP("OffsetCommit")),
+        ("offset.metadata.max.bytes", "behaviour.offset_commits/test_metadata_that_is_too_long"),
+        ("transaction.max.timeout.ms", STEP("InitProducerId")),
+        ("transaction.partition.verification.enable", "transactions.records/Produce/v9"),
+        ("transaction.two.phase.commit.enable", STEP("EndTxn")),
+        ("transaction.abort.timed", "behaviour.timeouts_and_fencing/test_a_timed_out"),
+        ("message.max.bytes", STEP("Produce")),
+        ("log.message.timestamp.type", "produce.limits/Fetch/v12"),
+        ("log.message.timestamp.after.max.ms", "behaviour.produce_limits/test_a_timestamp_too_far"),
         ("compression.type", FETCH),
-        ("num.partitions", "a.b/CreateTopics/v7"),
-        ("log.retention.hours", "behaviour.configs/test_a"),
+        ("log.cleanup.policy", "behaviour.topics/test_a_recreated_topic"),
+        ("num.partitions", STEP("CreateTopics")),
+        ("default.replication.factor", "metadata.auto_created/Metadata/v12"),
+        ("log.retention.hours", "behaviour.configs/test_validate_only"),
+        ("unclean.leader.election.enable", "clients.admin_librdkafka/test_alters_configs"),
     ],
 )
 def test_a_changed_setting_excuses_only_the_checks_that_see_it(setting, name):
     found = doubts({setting: "2"})
     assert exemption(found, name, OFFSET) == f"assumes the default of {setting}"
-    assert found.against(name) == ""
-    assert exemption(found, "a.b/ListGroups/v5", OFFSET) == ""
+    assert found.against(marks_of(name)) == ""
+    assert exemption(found, STEP("ListGroups"), OFFSET) == ""
     assert exemption(doubts(), name, OFFSET) == ""
+
+
+@pytest.mark.parametrize(
+    ("broker", "name"),
+    [
+        ({"settings": {"num.partitions": "2"}}, "behaviour.topics/test_validate_only"),
+        ({"settings": {"num.partitions": "2"}}, "fetch.wrong_topics/Fetch/v12"),
+        ({"settings": {"message.max.bytes": "2"}}, TEST),  # its last request is a Produce
+        ({"nodes": TWO_NODES}, "behaviour.topics/test_validate_only"),
+        ({"nodes": TWO_NODES}, "topics.more_partitions/CreatePartitions/v3"),
+    ],
+)
+def test_the_name_of_a_check_excuses_nothing(broker, name):
+    assert exemption(doubts(**broker), name, OFFSET) == ""
 
 
 @pytest.mark.parametrize(
@@ -117,7 +151,7 @@ def test_a_changed_setting_excuses_only_the_checks_that_see_it(setting, name):
     [
         "fetch.offsets/Fetch/v12",
         "produce.bad_batches/Produce/v13",
-        "group_offsets.a/OffsetFetch/v9",
+        "group_offsets.committed/OffsetFetch/v9",
     ],
 )
 def test_the_defaults_of_kbroker_run_excuse_no_ordinary_produce_fetch_or_offset(name):
@@ -125,19 +159,19 @@ def test_the_defaults_of_kbroker_run_excuse_no_ordinary_produce_fetch_or_offset(
 
 
 def test_a_setting_that_repeats_the_default_excuses_no_behaviour():
-    assert exemption(doubts({"num.partitions": "1"}), "a.b/CreateTopics/v7", OFFSET) == ""
+    assert exemption(doubts({"num.partitions": "1"}), STEP("CreateTopics"), OFFSET) == ""
 
 
 @pytest.mark.parametrize(
     ("feature", "name"),
     [
-        ("metadata.version", "a.b/ApiVersions/v4"),
-        ("transaction.version", "a.b/EndTxn/v5"),
-        ("group.version", "a.b/ConsumerGroupDescribe/v1"),
-        ("share.version", "share_groups.a/ShareFetch/v1"),
-        ("streams.version", "a.b/StreamsGroupDescribe/v0"),
-        ("eligible.leader.replicas.version", "a.b/DescribeConfigs/v4"),
-        ("kraft.version", "a.b/DescribeQuorum/v2"),
+        ("metadata.version", STEP("ApiVersions")),
+        ("transaction.version", STEP("EndTxn")),
+        ("group.version", STEP("ConsumerGroupDescribe")),
+        ("share.version", "share_groups.members/ShareFetch/v1"),
+        ("streams.version", STEP("StreamsGroupDescribe")),
+        ("eligible.leader.replicas.version", STEP("DescribeConfigs")),
+        ("kraft.version", STEP("DescribeQuorum")),
     ],
 )
 def test_another_feature_level_excuses_only_the_checks_that_see_it(feature, name):
@@ -150,56 +184,64 @@ def test_another_feature_level_excuses_only_the_checks_that_see_it(feature, name
 @pytest.mark.parametrize(
     "name",
     [
-        *("frames.a", "features.a", "quotas.a", "log_dirs.a", "group_offsets.unnamed"),
-        *("boundaries.a", "twice.a", "twice_groups.protocols", "admin.config_resources/A v1 [16]"),
+        *("frames.sizes", "features.voters", "quotas.validated", "group_offsets.unnamed"),
+        *("boundaries.there", "twice.there", "twice_groups.protocols"),
     ],
 )
 def test_a_scenario_that_can_harm_the_broker_starts_only_if_it_is_disposable(name):
-    assert (doubts().against(name), doubts(is_disposable=True).against(name)) == (DISPOSABLE, "")
+    assert doubts().against(marks_of(name)) == DISPOSABLE
+    assert doubts(is_disposable=True).against(marks_of(name)) == ""
 
 
 @pytest.mark.parametrize(
     ("setting", "name"),
     [
         ("auto.create.topics.enable", "metadata.auto_created"),
+        ("auto.create.topics.enable", "behaviour.topics/test_metadata_auto_creates"),
         ("delete.topic.enable", "deleted_topics.used"),
+        ("delete.topic.enable", "fetch_sessions.topics_come_and_go"),
+        ("delete.topic.enable", "consumer_groups.topics_that_change"),
+        ("delete.topic.enable", "behaviour.topics/test_a_recreated_topic"),
     ],
 )
-def test_a_scenario_does_not_start_if_what_it_waits_for_is_turned_off(setting, name):
+def test_a_check_does_not_start_if_what_it_waits_for_is_turned_off(setting, name):
     found = doubts({setting: "false"})
-    assert found.against(name) == f"needs {setting}=true"
-    assert found.against("frames.pipelined") == doubts().against(name) == ""
+    assert found.against(marks_of(name)) == f"needs {setting}=true"
+    assert found.against(marks_of("frames.pipelined")) == doubts().against(marks_of(name)) == ""
 
 
 @pytest.mark.parametrize(
     "name",
     [
-        *("boundaries.a", "consumer_groups.a", "groups.a", "share_groups.a", "static_members.a"),
-        *("streams_groups.a", "transactions.a", "twice.a", "twice_groups.a", "frames.of_a"),
+        *("boundaries.there", "consumer_groups.states", "groups.sessions", "share_groups.members"),
+        *("static_members.leaders", "streams_groups.states", "transactions.records"),
+        *("twice.there", "twice_groups.commits", "frames.of_groups"),
         *("deleted_topics.used", "metadata.auto_created", "topics.made_again"),
         *("twice_admin.created", "twice_admin.more_partitions"),
         "behaviour.topics/test_create_partitions_grows_a_topic",
     ],
 )
 def test_a_check_that_needs_one_broker_does_not_start_in_a_cluster(name):
-    assert doubts(nodes=TWO_NODES, is_disposable=True).against(name) == ONE_BROKER
+    assert doubts(nodes=TWO_NODES, is_disposable=True).against(marks_of(name)) == ONE_BROKER
 
 
-def test_a_check_that_sees_other_brokers_runs_in_a_cluster_and_is_excused():
-    apis = "DescribeQuorum CreateTopics CreatePartitions ListPartitionReassignments ElectLeaders"
-    tests = "describes_the_cluster invalid_admin_requests"
-    names = [f"a.b/{api}/v1" for api in apis.split()] + [f"a.b/test_{t}" for t in tests.split()]
+@pytest.mark.parametrize(
+    "name",
+    [
+        STEP("DescribeQuorum"),
+        "behaviour.topics/test_every_metadata_version",
+        "clients.admin_aiokafka/test_aiokafka_describes_the_cluster",
+    ],
+)
+def test_a_check_that_sees_other_brokers_runs_in_a_cluster_and_is_excused(name):
     found = doubts(nodes=TWO_NODES)
-    for name in (*names, "topics.a/A", "behaviour.topics/test_a", "behaviour.cluster/test_a"):
-        assert (found.against(name), exemption(found, name, OFFSET)) == ("", ONE_BROKER), name
-    assert exemption(found, FETCH, got="NOT_LEADER_OR_FOLLOWER") == ONE_BROKER
+    assert (found.against(marks_of(name)), exemption(found, name, OFFSET)) == ("", ONE_BROKER)
 
 
 def test_a_check_runs_and_is_excused_if_the_broker_does_not_tell_whether_it_creates_topics():
-    found = doubts({"auto.create.topics.enable": None})
-    for name in ("metadata.auto_created/A", "behaviour.topics/test_auto", "a/created_by_the_first"):
-        assert found.against(name) == ""
-        assert exemption(found, name, OFFSET) == "needs auto.create.topics.enable=true"
+    found, name = doubts({"auto.create.topics.enable": None}), "metadata.auto_created/Metadata/v1"
+    assert found.against(marks_of(name)) == ""
+    assert exemption(found, name, OFFSET) == Needs.AUTO_CREATION.value
 
 
 def test_a_refusal_in_a_test_is_excused_only_with_an_authorizer():
@@ -218,7 +260,8 @@ def test_a_failed_test_with_large_records_is_judged_without_a_search_through_the
 
 def test_a_setting_that_repeats_the_default_excuses_its_description():
     found = doubts({"log.retention.check.interval.ms": "1", "min.insync.replicas": None})
-    assert exemption(found, "clients.a/test_config", OFFSET).endswith("min.insync.replicas")
+    name = "clients.admin_librdkafka/test_alters_configs"
+    assert exemption(found, name, OFFSET).endswith("min.insync.replicas")
 
 
 def test_the_other_brokers_are_left_out_of_a_clusters_responses():
@@ -243,61 +286,27 @@ def test_a_changed_setting_is_left_out_only_where_configs_are_described(api):
     assert found.answer == (step.answer if api == "Fetch" else {"configs": {"other": 2}})
 
 
-@pytest.mark.parametrize(
-    ("setting", "names"),
-    [
-        ("authorizer.class.name", "a.operations/A"),
-        ("group.coordinator.threads", "consumer_a/A behaviour.consumer_groups/test_a"),
-        ("group.streams.max.size", "streams_a/A"),
-        ("share.fetch.purgatory", "behaviour.share_groups/test_a"),
-        ("group.max.size", "groups.sessions/A behaviour.gone/test_a clients.groups/test_a"),
-        ("offset.metadata.max.bytes", "a/OffsetFetch behaviour.offset_commits/test_a"),
-        ("transaction.partition.a", "transactions.a/A a/EndTxn a.fencing/test_a"),
-        ("transaction.two.phase", "a/EndTxn"),
-        ("transaction.abort.timed", "a/EndTxn"),
-        ("log.message.timestamp.type", "produce.a/A a.timestamps/A a.codecs/A a.offsets/A"),
-        ("log.cleanup.policy", "produce.a/A a/Produce a/ListOffsets clients.a/test_a"),
-        ("default.replication.factor", "topics.a/A a.auto_created/A streams_a/A"),
-        ("unclean.leader.election.enable", "clients.a/test_config"),
-    ],
-)
-def test_a_changed_setting_excuses_the_scenarios_and_tests_of_its_subject(setting, names):
-    found = doubts({setting: "2"})
-    assert {exemption(found, name, OFFSET) for name in names.split()} == {
-        f"assumes the default of {setting}"
-    }
-
-
 def test_a_login_excuses_tokens_addresses_and_half_closed_connections(monkeypatch):
     monkeypatch.setattr(login, "chosen", object)
     found = doubts()
     for name in (
-        "a/RenewDelegationToken",
-        "behaviour.addresses/test_a",
-        "gone_members/test_queued",
+        STEP("RenewDelegationToken"),
+        "behaviour.addresses/test_every_advertised_address_is_served",
+        "behaviour.gone_members/test_a_leave_group_queued",
     ):
         assert exemption(found, name, OFFSET) == "assumes a connection without a login"
-    assert exemption(found, "gone_members/test_a", OFFSET) == exemption(found, FETCH, OFFSET) == ""
-
-
-def test_nothing_that_waits_for_a_deletion_starts_if_deletion_is_turned_off():
-    found = doubts({"delete.topic.enable": "false"})
-    assert all(map(found.against, ("topics.made_again", "a.come_and_go", "a.that_change")))
-    assert doubts({"delete.topic.enable": "true"}).against("topics.made_again") == ""
+    assert exemption(found, TEST, OFFSET) == exemption(found, FETCH, OFFSET) == ""
 
 
 @pytest.mark.parametrize(("release", "reason"), [("3.9", DISPOSABLE), ("4.4", "")])
 def test_unreadable_subscriptions_are_sent_only_if_their_groups_can_be_deleted(release, reason):
-    assert doubts(release=release).against("groups.unreadable") == reason
+    assert doubts(release=release).against(marks_of("groups.unreadable")) == reason
 
 
-@pytest.mark.parametrize(
-    ("step", "outcome"),
-    [("v13 '__share_grou' 19", Outcome.NOT_JUDGED), ("v13 one missing", Outcome.DIFFERENT)],
-)
-def test_a_broker_is_not_blamed_for_having_the_topic_of_share_groups(step, outcome):
-    check = differing("metadata.by_name/Metadata/v13", Difference(step=step, fields=[OFFSET]))
-    assert doubts(is_disposable=True).reconsidered(check).outcome is outcome
+def test_a_broker_is_not_blamed_for_having_the_topic_of_share_groups():
+    found, name = doubts(is_disposable=True), "metadata.by_name/Metadata/v13"
+    assert exemption(found, name, OFFSET, marks=[Sees.SHARE_TOPIC]).endswith("has been used")
+    assert exemption(found, name, OFFSET) == ""
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ from kbroker.compat.command import testing
 from kbroker.compat.command.plan import Events, RunPlan
 from kbroker.compat.command.target import Target
 from kbroker.compat.guard import Guard
+from kbroker.compat.marks import Needs, Sees
 from kbroker.compat.raw import RawClient, Terms
 from kbroker.compat.reports.results import Difference, Field
 from kbroker.wire.api_keys import ApiKey
@@ -25,6 +26,9 @@ class Item:
 
     def get_closest_marker(self, name):
         return self._mark if self._mark and self._mark.name == name else None
+
+    def iter_markers(self, name):
+        return filter(None, [self.get_closest_marker(name)])
 
     def pytest_runtest_protocol(self, item, nextitem):
         self.session.ran.append((item, nextitem, self.session.timer))
@@ -114,10 +118,12 @@ def test_client_tests_do_not_start_with_a_login_that_clients_cannot_use(session,
 
 
 def test_the_brokers_settings_keep_a_test_from_starting_or_excuse_it(session):
-    session.doubts = doubts({"delete.topic.enable": "false"})
+    session.doubts = doubts({"delete.topic.enable": "false", "broker.rack": "a"})
     throttled = Item(BEHAVIOUR, fields=(Field("throttle_time_ms", 0, 1),))
-    assert session.run(Item(f"{BEHAVIOUR}_delete"), throttled) == [
+    marked = [Item(BEHAVIOUR, pytest.mark.marked(one)) for one in (Needs.DELETION, Sees.RACK)]
+    assert session.run(*marked, throttled) == [
         ("not judged", "needs delete.topic.enable=true"),
+        ("not judged", "assumes the default of broker.rack"),
         ("not judged", "a quota throttles the run"),
     ]
 
@@ -125,8 +131,9 @@ def test_the_brokers_settings_keep_a_test_from_starting_or_excuse_it(session):
 def test_a_feature_that_is_off_excuses_a_difference_and_one_that_the_broker_predates_does_not():
     levels = {name: level for name, level in LEVELS.items() if name != "share.version"}
     check = differing("behaviour.share_groups/test_a", Difference(step=""))
-    assert doubts(features=levels).reconsidered(check).outcome == "different"
-    found = doubts(features=levels | {"share.version": 0}).reconsidered(check)
+    marks = [Sees.SHARE_GROUPS]
+    assert doubts(features=levels).reconsidered(check, marks).outcome == "different"
+    found = doubts(features=levels | {"share.version": 0}).reconsidered(check, marks)
     assert (found.outcome, found.reason) == ("not judged", "assumes share.version at level 1")
 
 

@@ -15,6 +15,7 @@ from kbroker.compat.differential.peer import Entry
 from kbroker.compat.differential.recording import Recording
 from kbroker.compat.differential.scenario_runner import Observations
 from kbroker.compat.differential.scenarios import Scenario
+from kbroker.compat.marks import Needs
 from kbroker.compat.raw import RawClient
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
@@ -76,7 +77,7 @@ def replay(monkeypatch, tmp_path):
     return Replay(monkeypatch, tmp_path)
 
 
-@pytest.mark.parametrize("change", [{"alone": True}, {"name": "quotas.a"}])
+@pytest.mark.parametrize("change", [{"alone": True}, {"marks": {Needs.DISPOSABLE}}])
 def test_a_scenario_that_changes_the_cluster_is_sent_only_to_a_disposable_broker(replay, change):
     replay.scenarios = [replace(PLAIN, **change)]
     ((outcome, reason),) = replay.outcomes()
@@ -113,8 +114,8 @@ def test_only_what_the_guard_withheld_needs_disposable(replay, theirs, ours, end
 
 def test_a_step_that_a_setting_decides_gets_that_reason(replay):
     replay.plan.target.settings["delete.topic.enable"] = "false", 4
-    replay.theirs = [replace(READ, step="deleted"), LATER]
-    replay.ours = observed([replace(WRONG, step="deleted"), LATER])
+    replay.theirs = [READ, LATER]
+    replay.ours = observed([replace(WRONG, marks={Needs.DELETION}), LATER])
     assert replay.outcomes() == [("not judged", "needs delete.topic.enable=true"), EQUAL]
 
 
