@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.differential import group_requests
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.messages.join_group import (
     JoinGroupRequest,
@@ -17,7 +18,7 @@ from kbroker.wire.records.consumer_protocol_assignment import (
 )
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
-from .groups import join, join_request
+from .groups import join
 from .topic_requests import assert_none
 
 if TYPE_CHECKING:
@@ -32,7 +33,7 @@ def group_type(raw: RawClient, group: str) -> str:
 
 
 def classic_request(group: str, topic: str, member_id: str = "") -> JoinGroupRequest:
-    request = join_request(group, member_id, session_timeout_ms=45_000, topics=(topic,))
+    request = group_requests.join(group, member_id, session_ms=45_000, topic=topic)
     # Current consumers send version 3, which includes the owned partitions.
     metadata = b"\0\3" + encode(ConsumerProtocolSubscription(topics=[topic]), 3)
     request.protocols = [JoinGroupRequestProtocol(name="range", metadata=metadata)]

@@ -1,12 +1,12 @@
-"""The requests of a group's members, in their shortest form."""
+"""Send the requests that `group_requests` builds, in the versions that the tests prefer."""
 
 from __future__ import annotations
 
 from contextlib import nullcontext
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from kbroker.compat.differential.group_requests import subscription
-from kbroker.compat.kit import request_for
+from kbroker.compat.differential import group_requests
+from kbroker.compat.kit.request_for import NO_ID
 from kbroker.compat.kit.waiting import read_until
 from kbroker.compat.patience import patience
 from kbroker.compat.placing import is_elsewhere
@@ -19,9 +19,9 @@ from kbroker.wire.messages.describe_groups import (
     DescribeGroupsResponse,
 )
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
-from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
+from kbroker.wire.messages.heartbeat import HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
-from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
+from kbroker.wire.messages.leave_group import LeaveGroupResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
@@ -64,28 +64,6 @@ def coordinate(raw: RawClient, group: str) -> Coordinator:
         )
 
 
-def join_request(
-    group: str,
-    member_id: str = "",
-    *,
-    instance: str | None = None,
-    protocols: tuple[str, ...] = ("range",),
-    protocol_type: str = "consumer",
-    session_timeout_ms: int = 60_000,
-    rebalance_timeout_ms: int = 60_000,
-    topics: tuple[str, ...] = ("t",),
-) -> JoinGroupRequest:
-    return request_for.join(
-        group,
-        dict.fromkeys(protocols, subscription(*topics)),
-        session_timeout_ms=session_timeout_ms,
-        rebalance_timeout_ms=rebalance_timeout_ms,
-        member_id=member_id,
-        group_instance_id=instance,
-        protocol_type=protocol_type,
-    )
-
-
 def join(raw: RawClient, request: JoinGroupRequest) -> JoinGroupResponse:
     """Join, with the second request that a dynamic member needs for its id."""
     response = raw.ask(request, Prefer(9), JoinGroupResponse)
@@ -102,36 +80,23 @@ def sync(
     assignments: dict[str, bytes] | None = None,
     *,
     instance: str | None = None,
-    protocol_name: str = "range",
 ) -> SyncGroupResponse:
-    request = request_for.sync(
-        group,
-        joined.member_id,
-        joined.generation_id,
-        assignments or {},
-        group_instance_id=instance,
-        protocol_type="consumer",
-        protocol_name=protocol_name,
-    )
+    member = joined.member_id, joined.generation_id
+    request = group_requests.sync(group, *member, assignments, instance=instance)
     return raw.ask(request, Prefer(5), SyncGroupResponse)
 
 
 def heartbeat(
-    raw: RawClient, group: str, generation: int, member_id: str, instance: str | None = None
+    raw: RawClient, group: str, member_id: str, generation: int, instance: str | None = None
 ) -> int:
     """Send a heartbeat and return its error code."""
-    request = HeartbeatRequest(
-        group_id=group, generation_id=generation, member_id=member_id, group_instance_id=instance
-    )
+    request = group_requests.heartbeat(group, member_id, generation, instance)
     return raw.ask(request, Prefer(4), HeartbeatResponse).error_code
 
 
 def leave(raw: RawClient, group: str, *members: tuple[str, str | None]) -> LeaveGroupResponse:
     """Send LeaveGroup for members given as (member id, instance id)."""
-    identities = [MemberIdentity(member_id=m, group_instance_id=i) for m, i in members]
-    return raw.ask(
-        LeaveGroupRequest(group_id=group, members=identities), Prefer(5), LeaveGroupResponse
-    )
+    return raw.ask(group_requests.leave(group, 5, *members), Prefer(5), LeaveGroupResponse)
 
 
 def commit(
@@ -140,23 +105,12 @@ def commit(
     topic: str,
     offset: int,
     *,
-    metadata: str | None = "",
     partition: int = 0,
-    generation: int = -1,
-    member_id: str = "",
-    leader_epoch: int = -1,
     version: int | Prefer = Prefer(9),
+    **fields: Any,
 ) -> int:
     """Commit one offset and return the partition's error code."""
-    request = request_for.commit(
-        group,
-        topic,
-        {partition: offset},
-        generation=generation,
-        metadata=metadata,
-        leader_epoch=leader_epoch,
-        member_id=member_id,
-    )
+    request = group_requests.commit(group, [(topic, NO_ID, {partition: offset})], **fields)
     response = raw.ask(request, version, OffsetCommitResponse)
     return response.topics[0].partitions[0].error_code
 
@@ -189,10 +143,11 @@ def describe_group(raw: RawClient, group: str) -> DescribedGroup:
     return raw.ask(request, Prefer(6), DescribeGroupsResponse).groups[0]
 
 
-def stable_member(raw: RawClient, group: str, **options: str) -> JoinGroupResponse:
+def stable_member(raw: RawClient, group: str, instance: str | None = None) -> JoinGroupResponse:
     """Form a stable group of one member, and return its join response."""
-    joined = join(raw, join_request(group, **options))  # type: ignore[arg-type]
+    joined = join(raw, group_requests.join(group, instance=instance))
     assert_none(joined.error_code)
-    done = sync(raw, group, joined, {joined.member_id: b"all"}, instance=options.get("instance"))
-    assert (done.error_code, done.assignment) == (0, b"all")
+    everything = group_requests.assignment(b"all")
+    done = sync(raw, group, joined, {joined.member_id: everything}, instance=instance)
+    assert (done.error_code, done.assignment) == (0, everything)
     return joined

@@ -374,7 +374,7 @@ def test_a_group_converts_from_classic_to_consumer_and_back_without_downtime(
         if owned | share == set(range(PARTITIONS)) and len(share) == PARTITIONS // 2:
             break
         member.beat()
-        code = heartbeat(raw, group, classic.generation_id, classic.member_id)
+        code = heartbeat(raw, group, classic.member_id, classic.generation_id)
         if code == ErrorCode.REBALANCE_IN_PROGRESS:
             classic = classic_join(raw, classic_request(group, topic, classic.member_id))
             done = sync(raw, group, classic)
@@ -390,7 +390,7 @@ def test_a_group_converts_from_classic_to_consumer_and_back_without_downtime(
     member.leave()
     assert group_type(raw, group) == "classic"
     comes_to(
-        lambda: heartbeat(raw, group, classic.generation_id, classic.member_id),
+        lambda: heartbeat(raw, group, classic.member_id, classic.generation_id),
         ErrorCode.REBALANCE_IN_PROGRESS,
     )
     classic = classic_join(raw, classic_request(group, topic, classic.member_id))

@@ -79,10 +79,10 @@ def test_a_transactional_id_does_not_disturb_a_group_of_the_same_name(
         names = {"key": group} if version < 4 else {"coordinator_keys": [group, group + "-other"]}
         request = FindCoordinatorRequest(key_type=TRANSACTION, **names)
         raw.ask(request, version, FindCoordinatorResponse)
-        assert_none(heartbeat(raw, group, joined.generation_id, joined.member_id))
+        assert_none(heartbeat(raw, group, joined.member_id, joined.generation_id))
     coordinate_transactions(raw, group)
     assert_none(init_producer_id(raw, group).error_code)
-    assert_none(heartbeat(raw, group, joined.generation_id, joined.member_id))
+    assert_none(heartbeat(raw, group, joined.member_id, joined.generation_id))
     assert (describe_group(raw, group), look_up()) == before
     found = fetch_offsets(raw, group, {topic: [0]}).topics[0].partitions[0]
     assert (found.error_code, found.committed_offset) == (0, 7)

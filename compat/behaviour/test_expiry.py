@@ -14,7 +14,6 @@ from kbroker.compat.behaviour.groups import (
     fetch_offsets,
     heartbeat,
     join,
-    join_request,
     sync,
 )
 from kbroker.compat.behaviour.release import serves
@@ -33,6 +32,8 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
     records_of,
 )
+from kbroker.compat.differential import group_requests
+from kbroker.compat.differential.group_requests import assignment
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
@@ -131,9 +132,9 @@ def test_committed_offsets_expire_only_for_an_inactive_group(hasty: RawClient) -
     for group in ("idle", "alive"):
         coordinate(hasty, group)
     assert_none(commit(hasty, "idle", "committed", 5))
-    joined = join(hasty, join_request("alive", session_timeout_ms=30_000, topics=("committed",)))
-    sync(hasty, "alive", joined, {joined.member_id: b""})
-    member = (joined.generation_id, joined.member_id)
+    joined = join(hasty, group_requests.join("alive", session_ms=30_000, topic="committed"))
+    sync(hasty, "alive", joined, {joined.member_id: assignment()})
+    member = (joined.member_id, joined.generation_id)
     code = commit(hasty, "alive", "committed", 6, generation=member[0], member_id=member[1])
     assert_none(code)
     started = time.monotonic()

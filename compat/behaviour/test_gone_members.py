@@ -12,11 +12,12 @@ import pytest
 from kbroker.compat.behaviour.groups import (
     describe_group,
     heartbeat,
-    join_request,
     stable_member,
     sync,
 )
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
+from kbroker.compat.differential import group_requests
+from kbroker.compat.differential.group_requests import assignment
 from kbroker.compat.kit.waiting import until
 from kbroker.compat.marks import Sees
 from kbroker.compat.served import Prefer
@@ -57,12 +58,12 @@ def stay(raw: RawClient) -> None:
 
 def await_rebalance(raw: RawClient, group: str, joined: JoinGroupResponse) -> None:
     """Send heartbeats until one says that there is a rebalance."""
-    code = until(lambda: heartbeat(raw, group, joined.generation_id, joined.member_id))
+    code = until(lambda: heartbeat(raw, group, joined.member_id, joined.generation_id))
     assert_error(code, ErrorCode.REBALANCE_IN_PROGRESS)
 
 
 def rejoin(raw: RawClient, group: str, joined: JoinGroupResponse) -> JoinGroupResponse:
-    request = join_request(group, joined.member_id)
+    request = group_requests.join(group, joined.member_id)
     answer = raw.ask(request, JOIN_VERSION, JoinGroupResponse)
     assert_none(answer.error_code)
     return answer
@@ -70,7 +71,7 @@ def rejoin(raw: RawClient, group: str, joined: JoinGroupResponse) -> JoinGroupRe
 
 def ask_to_join(raw: RawClient, group: str) -> str:
     """Send the first JoinGroup of a dynamic member, and return the member id."""
-    request = join_request(group, session_timeout_ms=SESSION_MS)
+    request = group_requests.join(group, session_ms=SESSION_MS)
     answer = raw.ask(request, JOIN_VERSION, JoinGroupResponse)
     assert_error(answer.error_code, ErrorCode.MEMBER_ID_REQUIRED)
     return answer.member_id
@@ -79,7 +80,7 @@ def ask_to_join(raw: RawClient, group: str) -> str:
 def begin_to_join(raw: RawClient, group: str) -> tuple[str, int]:
     """Send both JoinGroup requests. Return the member id and the second one's correlation id."""
     member_id = ask_to_join(raw, group)
-    request = join_request(group, member_id, session_timeout_ms=SESSION_MS)
+    request = group_requests.join(group, member_id, session_ms=SESSION_MS)
     return member_id, raw.send(request, JOIN_VERSION)
 
 
@@ -121,7 +122,7 @@ def test_a_member_that_disconnects_during_join_group_is_removed_after_its_sessio
     started = time.monotonic()
     both = rejoin(raw, group, first)
     assert len(both.members) == 2
-    done = sync(raw, group, both, {both.member_id: b"all"})
+    done = sync(raw, group, both, {both.member_id: assignment(b"all")})
     assert_none(done.error_code)
     await_rebalance(raw, group, both)
     assert time.monotonic() - started > ALMOST_S

@@ -18,15 +18,14 @@ from kbroker.compat.behaviour.groups import (
     fetch_offsets,
     heartbeat,
     join,
-    join_request,
     leave,
     stable_member,
     sync,
 )
 from kbroker.compat.behaviour.release import serves
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
-from kbroker.compat.differential.group_requests import subscription
-from kbroker.compat.kit import request_for
+from kbroker.compat.differential import group_requests
+from kbroker.compat.differential.group_requests import assignment, subscription
 from kbroker.compat.kit.waiting import attempts, comes_to, read_until, until
 from kbroker.compat.marks import Sees
 from kbroker.compat.raw import RawClient
@@ -67,7 +66,7 @@ def test_the_first_find_coordinator_succeeds_or_fails_with_a_retriable_error(
             lambda: fetch_offsets(raw, "first").error_code, lambda code: code not in RETRIABLE
         )
         assert_none(code)
-        code = heartbeat(raw, "first", 1, "nobody")
+        code = heartbeat(raw, "first", "nobody", 1)
         assert_error(code, ErrorCode.UNKNOWN_MEMBER_ID)
 
 
@@ -97,7 +96,7 @@ def test_an_unknown_kind_of_coordinator_is_refused(raw: RawClient) -> None:
 @pytest.mark.item(24)
 @pytest.mark.parametrize("version", range(10))
 def test_every_join_group_version_forms_a_group(raw: RawClient, group: str, version: int) -> None:
-    request = join_request(group)
+    request = group_requests.join(group)
     first = raw.ask(request, version, JoinGroupResponse)
     if version >= 4:
         assert_error(first.error_code, ErrorCode.MEMBER_ID_REQUIRED)
@@ -114,12 +113,18 @@ def test_every_join_group_version_forms_a_group(raw: RawClient, group: str, vers
 
 
 @pytest.mark.item(24)
+def test_an_assignment_that_the_broker_cannot_read_is_passed_on(raw: RawClient, group: str) -> None:
+    joined = join(raw, group_requests.join(group))
+    done = sync(raw, group, joined, {joined.member_id: b"own format"})
+    assert (done.error_code, done.assignment) == (0, b"own format")
+
+
 @pytest.mark.parametrize(
     ("changes", "error"),
     [
-        ({"session_timeout_ms": 5_999}, ErrorCode.INVALID_SESSION_TIMEOUT),
-        ({"session_timeout_ms": 1_800_001}, ErrorCode.INVALID_SESSION_TIMEOUT),
-        ({"protocols": ()}, ErrorCode.INCONSISTENT_GROUP_PROTOCOL),
+        ({"session_ms": 5_999}, ErrorCode.INVALID_SESSION_TIMEOUT),
+        ({"session_ms": 1_800_001}, ErrorCode.INVALID_SESSION_TIMEOUT),
+        ({"protocols": {}}, ErrorCode.INCONSISTENT_GROUP_PROTOCOL),
         ({"protocol_type": ""}, ErrorCode.INCONSISTENT_GROUP_PROTOCOL),
         ({"member_id": "nobody"}, ErrorCode.UNKNOWN_MEMBER_ID),
     ],
@@ -127,13 +132,13 @@ def test_every_join_group_version_forms_a_group(raw: RawClient, group: str, vers
 def test_an_invalid_join_group_request_gets_the_matching_error(
     raw: RawClient, group: str, changes: dict[str, object], error: ErrorCode
 ) -> None:
-    response = raw.ask(join_request(group, **changes), Prefer(9), JoinGroupResponse)  # type: ignore[arg-type]
+    response = raw.ask(group_requests.join(group, **changes), Prefer(9), JoinGroupResponse)  # type: ignore[arg-type]
     assert_error(response.error_code, error)
 
 
 @pytest.mark.usefixtures("group")  # so that the coordinator is loaded
 def test_joining_with_an_empty_group_id_is_refused(raw: RawClient) -> None:
-    response = raw.ask(join_request(""), Prefer(9), JoinGroupResponse)
+    response = raw.ask(group_requests.join(""), Prefer(9), JoinGroupResponse)
     assert_error(response.error_code, ErrorCode.INVALID_GROUP_ID)
 
 
@@ -142,23 +147,23 @@ def test_a_member_without_a_common_protocol_is_refused(
 ) -> None:
     stable_member(raw, group)
     other = connect()
-    response = join(other, join_request(group, protocols=("sticky",)))
+    response = join(other, group_requests.join(group, protocols={"sticky": subscription("t")}))
     assert_error(response.error_code, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-    response = join(other, join_request(group, protocol_type="connect"))
+    response = join(other, group_requests.join(group, protocol_type="connect"))
     assert_error(response.error_code, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
 
 
 def test_a_heartbeat_is_refused_for_a_wrong_generation_member_or_group(
     raw: RawClient, group: str, unique: Callable[[str], str]
 ) -> None:
-    joined = join(raw, join_request(group))
+    joined = join(raw, group_requests.join(group))
     member, generation = joined.member_id, joined.generation_id
-    assert_none(heartbeat(raw, group, generation, member))  # before SyncGroup
-    sync(raw, group, joined, {member: b""})
-    assert_none(heartbeat(raw, group, generation, member))
-    assert_error(heartbeat(raw, group, generation + 1, member), ErrorCode.ILLEGAL_GENERATION)
-    assert_error(heartbeat(raw, group, generation, "nobody"), ErrorCode.UNKNOWN_MEMBER_ID)
-    absent = heartbeat(raw, unique("absent"), 1, member)
+    assert_none(heartbeat(raw, group, member, generation))  # before SyncGroup
+    sync(raw, group, joined, {member: assignment()})
+    assert_none(heartbeat(raw, group, member, generation))
+    assert_error(heartbeat(raw, group, member, generation + 1), ErrorCode.ILLEGAL_GENERATION)
+    assert_error(heartbeat(raw, group, "nobody", generation), ErrorCode.UNKNOWN_MEMBER_ID)
+    absent = heartbeat(raw, unique("absent"), member, 1)
     assert_error(absent, ErrorCode.UNKNOWN_MEMBER_ID)
 
 
@@ -178,22 +183,21 @@ def test_a_member_joining_or_leaving_triggers_a_rebalance(
 ) -> None:
     first = stable_member(raw, group)
     other = connect()
-    request = join_request(group)
+    request = group_requests.join(group)
     request.member_id = other.ask(request, Prefer(9, oldest=4), JoinGroupResponse).member_id
     waiting = other.send(request, Prefer(9))
     await_code(raw, group, first, ErrorCode.REBALANCE_IN_PROGRESS)
-    again = raw.ask(join_request(group, first.member_id), Prefer(9), JoinGroupResponse)
+    again = raw.ask(group_requests.join(group, first.member_id), Prefer(9), JoinGroupResponse)
     second = other.receive(waiting, Prefer(9), JoinGroupResponse)
     assert (again.generation_id, second.generation_id) == (2, 2)
     assert again.leader == second.leader == first.member_id
     assert {m.member_id for m in again.members} == {first.member_id, second.member_id}
     assert second.members == []
 
-    fields = {"protocol_type": "consumer", "protocol_name": "range"}
-    follower = other.send(request_for.sync(group, second.member_id, 2, {}, **fields), Prefer(5))
-    assignments = {first.member_id: b"one", second.member_id: b"two"}
-    assert sync(raw, group, again, assignments).assignment == b"one"
-    assert other.receive(follower, Prefer(5), SyncGroupResponse).assignment == b"two"
+    follower = other.send(group_requests.sync(group, second.member_id, 2), Prefer(5))
+    assignments = {first.member_id: assignment(b"one"), second.member_id: assignment(b"two")}
+    assert sync(raw, group, again, assignments).assignment == assignment(b"one")
+    assert other.receive(follower, Prefer(5), SyncGroupResponse).assignment == assignment(b"two")
     described = describe_group(raw, group)
     assert (described.group_state, described.protocol_data) == ("Stable", "range")
     assert {m.member_id: m.member_assignment for m in described.members} == assignments
@@ -202,41 +206,41 @@ def test_a_member_joining_or_leaving_triggers_a_rebalance(
     left = leave(other, group, (second.member_id, None))
     assert_none(left.error_code)
     await_code(raw, group, again, ErrorCode.REBALANCE_IN_PROGRESS)
-    third = raw.ask(join_request(group, first.member_id), Prefer(9), JoinGroupResponse)
+    third = raw.ask(group_requests.join(group, first.member_id), Prefer(9), JoinGroupResponse)
     assert [m.member_id for m in third.members] == [first.member_id]
 
 
 def await_code(raw: RawClient, group: str, joined: JoinGroupResponse, code: ErrorCode) -> None:
     """Send heartbeats until one returns this error code."""
-    comes_to(lambda: heartbeat(raw, group, joined.generation_id, joined.member_id), code)
+    comes_to(lambda: heartbeat(raw, group, joined.member_id, joined.generation_id), code)
 
 
 def test_a_member_that_does_not_rejoin_within_the_rebalance_timeout_is_removed(
     raw: RawClient, group: str, connect: Callable[[], RawClient]
 ) -> None:
     """The rebalance timeout, not the session's, bounds the wait."""
-    old = join(raw, join_request(group, session_timeout_ms=60_000, rebalance_timeout_ms=1_500))
-    sync(raw, group, old, {old.member_id: b""})
+    old = join(raw, group_requests.join(group, session_ms=60_000, rebalance_ms=1_500))
+    sync(raw, group, old, {old.member_id: assignment()})
     started = time.monotonic()
-    new = join(connect(), join_request(group, rebalance_timeout_ms=1_500))
+    new = join(connect(), group_requests.join(group, rebalance_ms=1_500))
     assert 1.0 < time.monotonic() - started < 30
     assert [m.member_id for m in new.members] == [new.member_id]
-    code = heartbeat(raw, group, old.generation_id, old.member_id)
+    code = heartbeat(raw, group, old.member_id, old.generation_id)
     assert_error(code, ErrorCode.UNKNOWN_MEMBER_ID)
 
 
 def test_a_member_without_heartbeats_is_removed_after_its_session_timeout(
     raw: RawClient, group: str
 ) -> None:
-    joined = join(raw, join_request(group, session_timeout_ms=6_000))
+    joined = join(raw, group_requests.join(group, session_ms=6_000))
     started = time.monotonic()  # before the request that renews the session
-    sync(raw, group, joined, {joined.member_id: b""})
+    sync(raw, group, joined, {joined.member_id: assignment()})
     assert describe_group(raw, group).group_state == "Stable"
     while describe_group(raw, group).group_state != "Empty":
         assert time.monotonic() - started < 60
         time.sleep(0.1)
     assert time.monotonic() - started > 5
-    code = heartbeat(raw, group, joined.generation_id, joined.member_id)
+    code = heartbeat(raw, group, joined.member_id, joined.generation_id)
     assert_error(code, ErrorCode.UNKNOWN_MEMBER_ID)
 
 
@@ -244,26 +248,26 @@ def test_a_member_without_heartbeats_is_removed_after_its_session_timeout(
 def test_a_static_member_joins_in_one_step_and_its_rejoin_fences_the_old_member_id(
     raw: RawClient, group: str, connect: Callable[[], RawClient]
 ) -> None:
-    first = raw.ask(join_request(group, instance="i"), Prefer(9), JoinGroupResponse)
+    first = raw.ask(group_requests.join(group, instance="i"), Prefer(9), JoinGroupResponse)
     assert_none(first.error_code)
-    sync(raw, group, first, {first.member_id: b"mine"}, instance="i")
+    sync(raw, group, first, {first.member_id: assignment(b"mine")}, instance="i")
 
-    again = connect().ask(join_request(group, instance="i"), Prefer(9), JoinGroupResponse)
+    again = connect().ask(group_requests.join(group, instance="i"), Prefer(9), JoinGroupResponse)
     assert_none(again.error_code)
     assert again.generation_id == first.generation_id
     assert again.member_id != first.member_id
     done = sync(connect(), group, again, instance="i")
-    assert (done.error_code, done.assignment) == (0, b"mine")
+    assert (done.error_code, done.assignment) == (0, assignment(b"mine"))
 
     generation = first.generation_id
-    fenced = heartbeat(raw, group, generation, first.member_id, "i")
+    fenced = heartbeat(raw, group, first.member_id, generation, "i")
     assert_error(fenced, ErrorCode.FENCED_INSTANCE_ID)
     assert_error(
-        heartbeat(raw, group, generation, again.member_id, "other"), ErrorCode.UNKNOWN_MEMBER_ID
+        heartbeat(raw, group, again.member_id, generation, "other"), ErrorCode.UNKNOWN_MEMBER_ID
     )
-    assert_none(heartbeat(raw, group, generation, again.member_id, "i"))
+    assert_none(heartbeat(raw, group, again.member_id, generation, "i"))
     rejoin = raw.ask(
-        join_request(group, first.member_id, instance="i"), Prefer(9), JoinGroupResponse
+        group_requests.join(group, first.member_id, instance="i"), Prefer(9), JoinGroupResponse
     )
     assert_error(rejoin.error_code, ErrorCode.FENCED_INSTANCE_ID)
 
@@ -272,10 +276,10 @@ def test_a_static_member_joins_in_one_step_and_its_rejoin_fences_the_old_member_
 def test_a_static_member_that_rejoins_gets_its_new_session_timeout(
     raw: RawClient, group: str
 ) -> None:
-    stable_member(raw, group, instance="i")  # with 60 s
-    again = join(raw, join_request(group, instance="i", session_timeout_ms=6_000))
+    stable_member(raw, group, instance="i")  # with 120 s
+    again = join(raw, group_requests.join(group, instance="i", session_ms=6_000))
     assert_none(sync(raw, group, again, instance="i").error_code)
-    assert_none(heartbeat(raw, group, again.generation_id, again.member_id, "i"))
+    assert_none(heartbeat(raw, group, again.member_id, again.generation_id, "i"))
     comes_to(lambda: describe_group(raw, group).group_state, "Empty")
 
 
@@ -284,11 +288,11 @@ def test_a_static_member_that_rejoins_gets_its_new_rebalance_timeout(
     raw: RawClient, group: str, connect: Callable[[], RawClient]
 ) -> None:
     """A rebalance waits for the silent member only as long as it last asked (KAFKA-14009)."""
-    stable_member(raw, group, instance="i")  # with 60 s
-    again = join(raw, join_request(group, instance="i", rebalance_timeout_ms=1_500))
+    stable_member(raw, group, instance="i")  # with 120 s
+    again = join(raw, group_requests.join(group, instance="i", rebalance_ms=1_500))
     assert_none(sync(raw, group, again, instance="i").error_code)
     started = time.monotonic()
-    assert_none(join(connect(), join_request(group, rebalance_timeout_ms=1_500)).error_code)
+    assert_none(join(connect(), group_requests.join(group, rebalance_ms=1_500)).error_code)
     assert 1.0 < time.monotonic() - started < 30
 
 
@@ -383,26 +387,29 @@ def test_many_groups_form_at_once(
         coordinate(raw, group)
     outcomes: dict[tuple[str, int], tuple[str, int, bytes]] = {}
 
+    def share(members: int, member_id: str) -> bytes:
+        return assignment(f"{members} {member_id}".encode())
+
     def member(group: str, number: int) -> None:
         instance = f"static-{number}" if number % 2 and has_static else None
         with RawClient(broker.host, broker.port) as own:
             member_id = ""
             for _ in attempts("the group does not form"):
-                joined = join(own, join_request(group, member_id, instance=instance))
+                joined = join(own, group_requests.join(group, member_id, instance=instance))
                 assert_none(joined.error_code)
                 member_id = joined.member_id
                 count = len(joined.members)
-                parts = {m.member_id: f"{count} {m.member_id}".encode() for m in joined.members}
+                parts = {m.member_id: share(count, m.member_id) for m in joined.members}
                 done = sync(own, group, joined, parts, instance=instance)
                 if done.error_code == ErrorCode.REBALANCE_IN_PROGRESS:
                     continue
                 assert_none(done.error_code)
-                if done.assignment.startswith(b"3 "):
+                if done.assignment == share(3, member_id):
                     outcomes[group, number] = (member_id, joined.generation_id, done.assignment)
                     return
                 # Stay until another comes.
                 code = until(
-                    partial(heartbeat, own, group, joined.generation_id, member_id, instance)
+                    partial(heartbeat, own, group, member_id, joined.generation_id, instance)
                 )
                 assert_error(code, ErrorCode.REBALANCE_IN_PROGRESS)
 
@@ -416,7 +423,7 @@ def test_many_groups_form_at_once(
     assert len(outcomes) == 30
     for group in groups:
         mine = [outcomes[group, i] for i in range(3)]
-        assert all(part == f"3 {member_id}".encode() for member_id, _, part in mine)
+        assert all(part == share(3, member_id) for member_id, _, part in mine)
         assert len({generation for _, generation, _ in mine}) == 1
         assert len({member_id for member_id, _, _ in mine}) == 3
 
@@ -426,14 +433,14 @@ def test_a_group_survives_a_restart(new_broker: NewBroker) -> None:
     broker = new_broker()
     with RawClient(broker.host, broker.port) as raw:
         coordinate(raw, "lives")
-        joined = join(raw, join_request("lives", session_timeout_ms=30_000))
-        sync(raw, "lives", joined, {joined.member_id: b"kept"})
+        joined = join(raw, group_requests.join("lives", session_ms=30_000))
+        sync(raw, "lives", joined, {joined.member_id: assignment(b"kept")})
     broker.restart()
     with RawClient(broker.host, broker.port) as raw:
         coordinate(raw, "lives")
         described = describe_group(raw, "lives")
         assert described.group_state == "Stable"
-        assert [m.member_assignment for m in described.members] == [b"kept"]
-        assert_none(heartbeat(raw, "lives", joined.generation_id, joined.member_id))
+        assert [m.member_assignment for m in described.members] == [assignment(b"kept")]
+        assert_none(heartbeat(raw, "lives", joined.member_id, joined.generation_id))
         code = commit(raw, "lives", "absent", 1)
         assert code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)

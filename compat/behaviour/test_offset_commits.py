@@ -12,11 +12,12 @@ from kbroker.compat.behaviour.groups import (
     coordinate,
     fetch_offsets,
     join,
-    join_request,
     sync,
 )
 from kbroker.compat.behaviour.release import serves, versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, make_topic
+from kbroker.compat.differential import group_requests
+from kbroker.compat.differential.group_requests import assignment
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.marks import Needs, Sees
@@ -198,11 +199,11 @@ def test_a_commit_by_a_member_of_an_unknown_group_is_refused(
 def test_a_commit_needs_the_current_generation_and_a_known_member_id(
     raw: RawClient, group: str, topic: str
 ) -> None:
-    joined = join(raw, join_request(group, topics=(topic,)))
+    joined = join(raw, group_requests.join(group, topic=topic))
     member = {"generation": joined.generation_id, "member_id": joined.member_id}
     before_sync = commit(raw, group, topic, 1, **member)  # type: ignore[arg-type]
     assert_error(before_sync, ErrorCode.REBALANCE_IN_PROGRESS)
-    assert_none(sync(raw, group, joined, {joined.member_id: b"a"}).error_code)
+    assert_none(sync(raw, group, joined, {joined.member_id: assignment(b"a")}).error_code)
     assert_none(commit(raw, group, topic, 1, **member))  # type: ignore[arg-type]
     stale = commit(
         raw, group, topic, 2, generation=joined.generation_id + 1, member_id=joined.member_id
@@ -245,8 +246,8 @@ def test_offset_delete_removes_single_offsets_unless_the_group_is_subscribed(
     assert found == {0: -1, 1: 7, 2: -1}
     assert_error(absent.error_code, ErrorCode.GROUP_ID_NOT_FOUND)
 
-    joined = join(raw, join_request(group, topics=(topic,)))
-    sync(raw, group, joined, {joined.member_id: b"a"})
+    joined = join(raw, group_requests.join(group, topic=topic))
+    sync(raw, group, joined, {joined.member_id: assignment(b"a")})
     refused = delete(group, 1)
     assert_none(refused.error_code)
     code = refused.topics[0].partitions[0].error_code

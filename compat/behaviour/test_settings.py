@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from kbroker.compat.behaviour.groups import coordinate, join, join_request
+from kbroker.compat.behaviour.groups import coordinate, join
 from kbroker.compat.behaviour.topic_requests import (
     assert_error,
     assert_none,
@@ -14,6 +14,7 @@ from kbroker.compat.behaviour.topic_requests import (
     make_topic,
     produce,
 )
+from kbroker.compat.differential import group_requests
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import RawClient
@@ -65,9 +66,9 @@ def test_the_configured_group_session_timeout_bounds_are_enforced(new_broker: Ne
     with RawClient(broker.host, broker.port) as raw:
         coordinate(raw, "g")
         # No shorter, because the session begins with the first of the two join requests.
-        assert_none(join(raw, join_request("g", session_timeout_ms=5000)).error_code)
+        assert_none(join(raw, group_requests.join("g", session_ms=5000)).error_code)
         for timeout_ms in (99, 5001):
-            refused = join(raw, join_request("g", session_timeout_ms=timeout_ms))
+            refused = join(raw, group_requests.join("g", session_ms=timeout_ms))
             assert_error(refused.error_code, ErrorCode.INVALID_SESSION_TIMEOUT)
 
 
@@ -76,7 +77,7 @@ def test_the_first_rebalance_waits_for_more_members(new_broker: NewBroker) -> No
     with RawClient(broker.host, broker.port) as raw:
         coordinate(raw, "g")
         started = time.monotonic()
-        assert_none(join(raw, join_request("g")).error_code)
+        assert_none(join(raw, group_requests.join("g")).error_code)
         assert time.monotonic() - started > 1.4
 
 

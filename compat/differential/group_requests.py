@@ -11,25 +11,17 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
-from kbroker.wire.messages.join_group import (
-    JoinGroupRequest,
-    JoinGroupResponse,
-)
+from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
 )
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
     OffsetFetchResponse,
 )
-from kbroker.wire.messages.sync_group import (
-    SyncGroupRequest,
-    SyncGroupResponse,
-)
+from kbroker.wire.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -51,21 +43,25 @@ def subscription(*topics: str) -> bytes:
     return data + b"\xff\xff\xff\xff"
 
 
+def assignment(user_data: bytes = b"") -> bytes:
+    """Encode a ConsumerProtocolAssignment v0 without partitions. Some brokers decode it."""
+    return bytes(6) + len(user_data).to_bytes(4, "big") + user_data
+
+
 def join(
     group: str,
     member_id: str = "",
     *,
     instance: str | None = None,
+    topic: str = "t",
     protocols: Mapping[str, bytes] | None = None,
     protocol_type: str = CONSUMER,
     session_ms: int = SESSION_MS,
     rebalance_ms: int = REBALANCE_MS,
 ) -> JoinGroupRequest:
-    if protocols is None:
-        protocols = {"range": subscription("t")}
     return request_for.join(
         group,
-        protocols,
+        {"range": subscription(topic)} if protocols is None else protocols,
         protocol_type=protocol_type,
         member_id=member_id,
         group_instance_id=instance,
@@ -122,13 +118,12 @@ def commit(
     member_id: str = "",
     generation: int = -1,
     instance: str | None = None,
-    metadata: str | None = "",
-    leader_epoch: int = -1,
     retention_ms: int = -1,
+    **of_offsets: Any,
 ) -> OffsetCommitRequest:
     """Build an OffsetCommit from (name, id, offsets by partition) of each topic.
 
-    `by` supplies the member id and the generation.
+    `by` supplies the member id and the generation. `of_offsets` are `metadata` and `leader_epoch`.
     """
     if by is not None:
         member_id, generation = by.id, by.generation
@@ -139,19 +134,7 @@ def commit(
         group_instance_id=instance,
         retention_time_ms=retention_ms,
         topics=[
-            OffsetCommitRequestTopic(
-                name=name,
-                topic_id=topic_id,
-                partitions=[
-                    OffsetCommitRequestPartition(
-                        partition_index=index,
-                        committed_offset=offset,
-                        committed_leader_epoch=leader_epoch,
-                        committed_metadata=metadata,
-                    )
-                    for index, offset in offsets.items()
-                ],
-            )
+            request_for.commit(group, name, offsets, topic_id=topic_id, **of_offsets).topics[0]
             for name, topic_id, offsets in topics
         ],
     )

@@ -5,11 +5,12 @@ from functools import partial
 
 import pytest
 
-from kbroker.compat.behaviour.groups import commit, coordinate, join, join_request
+from kbroker.compat.behaviour.groups import commit, coordinate, join
 from kbroker.compat.behaviour.topic_requests import make_topic, produce
 from kbroker.compat.behaviour.transactions import TransactionalProducer
 from kbroker.compat.brokers import HOST, ApacheKafka
 from kbroker.compat.command.assumptions import ONE_BROKER
+from kbroker.compat.differential import group_requests
 from kbroker.compat.differential.recording import SETTINGS
 from kbroker.compat.differential.secured import (
     AUTHORIZING,
@@ -134,7 +135,7 @@ def test_the_topics_groups_and_transactions_of_others_are_not_blamed(start, tmp_
             assert not produce(raw, name, batch(b"theirs")).error_code
             coordinate(raw, name)
             assert not commit(raw, name, name, 1)
-        assert not join(raw, join_request("orders", session_timeout_ms=LONG_MS)).error_code
+        assert not join(raw, group_requests.join("orders", session_ms=LONG_MS)).error_code
         producer = TransactionalProducer(raw, "billing", 1, LONG_MS)
         assert not producer.send("orders", b"open").error_code
         assert not producer.commit_offset("t", "orders", 1)
