@@ -132,29 +132,11 @@ def libs(version: str | None = None) -> Path:
         if not any(folder.glob("kafka-clients-*.jar")):
             raise FileNotFoundError(f"KBROKER_KAFKA_LIBS={given}: no kafka-clients jar there")
         return folder
-    return _fetched(version, "kafka_2.13", "kafka-tools")
+    return kafka_jars(version, "kafka_2.13", "kafka-tools")
 
 
-def streams_libs() -> Path:
-    """Return the folder with the chosen release's jars for Kafka Streams programs."""
-    return _fetched(_chosen.version, "kafka-streams", folder="streams")
-
-
-def connect_libs() -> tuple[Path, Path]:
-    """Return the jar folders of the chosen release's Kafka Connect and of the file connector.
-
-    The connector is of 4.3, which runs on later releases too.
-    """
-    runtime = _fetched(_chosen.version, "connect-runtime", folder="connect")
-    return runtime, _fetched("4.3.0", "connect-file", folder="connect-file")
-
-
-def client_libs(version: str | None = None) -> Path:
-    """Return the folder with the jars of the Java client alone, in any version."""
-    return _fetched(version or _chosen.version, "kafka-clients", folder="clients")
-
-
-def _fetched(version: str, *artifacts: str, folder: str = "") -> Path:
+def kafka_jars(version: str, *artifacts: str, folder: str = "") -> Path:
+    """Fetch artifacts of Apache Kafka once, and return the folder with their jars."""
     cache = CACHE / "apache-kafka" / version / folder
     return jars(cache, [("org.apache.kafka", artifact, version) for artifact in artifacts])
 

@@ -1,14 +1,13 @@
 """Brokers as processes of their own: started, stopped, killed and started again on the same data.
 
-`Kbroker` is ours, `ApacheKafka` is the peer, `CommandBroker` is any command line, `Address` is a
-broker that someone else runs. All listen on 127.0.0.1 and keep their port over restarts.
+`Kbroker` is ours, `ApacheKafka` is the peer, and `Address` is a broker that someone else runs.
+All listen on 127.0.0.1 and keep their port over restarts.
 """
 
 from __future__ import annotations
 
 import os
 import secrets
-import shlex
 import signal
 import socket
 import subprocess
@@ -363,26 +362,3 @@ class ApacheKafka(BrokerProcess):
             "broker", properties, heap="1G", flags=APACHE_JVM_FLAGS, version=self._version
         )
         return subprocess.Popen(command, stdout=log, stderr=log)
-
-
-class CommandBroker(BrokerProcess):
-    """A broker by its command line, with {host}, {port} and {data} filled in.
-
-    Ready when ApiVersions is answered.
-    """
-
-    def __init__(self, folder: Path, name: str, command: str) -> None:
-        super().__init__(folder)
-        self.name = name
-        self._command = command
-
-    def _prepare(self) -> None:
-        if not self.port:
-            (self.port,) = free_ports(1)
-        self.data.mkdir(exist_ok=True)
-
-    def _spawn(self, log: int) -> subprocess.Popen[bytes]:
-        text = self._command.format(
-            host=self.host, port=self.port, data=shlex.quote(str(self.data))
-        )
-        return subprocess.Popen(shlex.split(text), stdout=log, stderr=log)

@@ -21,7 +21,7 @@ from kbroker.compat import apache, plugin
 from kbroker.compat.brokers import Broker, BrokerError, BrokerProcess
 from kbroker.compat.checking import CHECKS
 from kbroker.compat.leftovers import made_by
-from kbroker.compat.placing import is_coordinated_by
+from kbroker.compat.placing import GROUP, TRANSACTION, first_coordinated
 from kbroker.compat.plugin import KINDS, SESSION, missing_java
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import NotServed, require_topic_ids
@@ -39,7 +39,6 @@ OF_TRANSACTIONS = (
     ApiKey.END_TXN,
     ApiKey.TXN_OFFSET_COMMIT,
 )
-NAMES_TRIED_MAX = 1000  # for one whose coordinators are on the right broker
 SERVED = pytest.StashKey[dict[int, range]]()
 # Tests want groups to form at once; everything else is as a user finds it.
 SETTINGS = {"group.initial.rebalance.delay.ms": "0"}
@@ -195,6 +194,10 @@ def new_broker(
         process.wipe()
 
 
+# By a name's prefix. In a cluster, a broker may have no name in both of its roles as a coordinator.
+COORDINATED = {"topic": [], "transactional": [TRANSACTION], "both": [GROUP, TRANSACTION]}
+
+
 @pytest.fixture(scope="session")
 def unique(request: pytest.FixtureRequest) -> Callable[[str], str]:
     """Provide a function that makes a name, from a prefix, that no test or session has used."""
@@ -203,11 +206,8 @@ def unique(request: pytest.FixtureRequest) -> Callable[[str], str]:
     broker = request.config.getoption("bootstrap")
 
     def new(prefix: str) -> str:
-        for _ in range(NAMES_TRIED_MAX):
-            name = f"{prefix}{made_by(session)}{os.getpid():x}n{next(numbers)}"
-            if "topic" in prefix or is_coordinated_by(broker, name):
-                return name
-        pytest.skip("the broker at --bootstrap coordinates no group or no transaction")
+        names = (f"{prefix}{made_by(session)}{os.getpid():x}n{number}" for number in numbers)
+        return first_coordinated(broker, names, *COORDINATED.get(prefix, [GROUP]))
 
     return new
 

@@ -75,12 +75,6 @@ class Sees(Mark):
     CONSUMER_GROUPS, SHARE_GROUPS, STREAMS_GROUPS = auto(), auto(), auto()
 
 
-class Provokes(Mark):
-    """An error that a test is about, and which therefore never excuses its failure."""
-
-    MISROUTING = "it asks a broker that is not the leader or the coordinator"
-
-
 class Access(Mark):
     """How `kbroker compat` treats a scenario, a step or a test of logins and ACLs."""
 

@@ -3,21 +3,25 @@
 from __future__ import annotations
 
 from functools import partial
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import read_until
 from kbroker.compat.raw import RawClient
-from kbroker.compat.served import Prefer
+from kbroker.compat.served import NotServed, Prefer
 from kbroker.wire.messages.create_topics import CreatableReplicaAssignment
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.metadata import MetadataResponse
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from kbroker.compat.brokers import Broker
     from kbroker.wire.messages.create_topics import CreatableTopic
 
 GROUP, TRANSACTION = 0, 1  # types of coordinator keys
+NAMES_TRIED_MAX = 1000
 
 
 def home_node() -> int | None:
@@ -56,18 +60,21 @@ def await_everywhere(broker: Broker, topic: str) -> None:
         read_until(partial(ask, node.host, node.port), lambda found: found.topics[0].partitions)
 
 
-def is_coordinated_by(broker: Broker, name: str) -> bool:
-    """Return whether that broker would coordinate both a group and a transaction of this name."""
-    home = home_node()
-    if home is None:
-        return True
+def first_coordinated(broker: Broker, names: Iterator[str], *kinds: int) -> str:
+    """Return the first name that this broker would coordinate as a key of each of these types."""
+    if home_node() is None or not kinds:
+        return next(names)
     with RawClient(broker.host, broker.port) as raw:
+        for name in islice(names, NAMES_TRIED_MAX):
+            if all(_is_coordinator(raw, name, kind) for kind in kinds):
+                return name
+    raise NotServed("the broker at --bootstrap is not the coordinator of any name that was tried")
 
-        def coordinator(kind: int) -> int:
-            request = FindCoordinatorRequest(coordinator_keys=[name], key_type=kind)
-            return read_until(
-                lambda: raw.ask(request, Prefer(4), FindCoordinatorResponse).coordinators[0],
-                lambda found: not found.error_code,
-            ).node_id
 
-        return all(coordinator(kind) == home for kind in (GROUP, TRANSACTION))
+def _is_coordinator(raw: RawClient, name: str, kind: int) -> bool:
+    request = FindCoordinatorRequest(coordinator_keys=[name], key_type=kind)
+    found = read_until(
+        lambda: raw.ask(request, Prefer(4), FindCoordinatorResponse).coordinators[0],
+        lambda found: not found.error_code,
+    )
+    return not is_elsewhere(found.node_id)

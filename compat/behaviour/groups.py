@@ -6,7 +6,7 @@ from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.differential import group_requests
-from kbroker.compat.kit.request_for import NO_ID
+from kbroker.compat.kit.request_for import NO_ID, committed_offsets
 from kbroker.compat.kit.waiting import read_until
 from kbroker.compat.patience import patience
 from kbroker.compat.placing import is_elsewhere
@@ -24,8 +24,6 @@ from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import (
-    OffsetFetchRequest,
-    OffsetFetchRequestGroup,
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
     OffsetFetchResponseGroup,
@@ -123,18 +121,11 @@ def fetch_offsets(
     require_stable: bool = False,
 ) -> OffsetFetchResponseGroup:
     """Fetch a group's committed offsets, for these partitions or for all."""
-    wanted = (
-        None
-        if topics is None
-        else [
-            OffsetFetchRequestTopics(name=name, partition_indexes=partitions)
-            for name, partitions in topics.items()
+    request = committed_offsets(group, require_stable=require_stable)
+    if topics is not None:
+        request.groups[0].topics = [
+            OffsetFetchRequestTopics(name, partition_indexes=some) for name, some in topics.items()
         ]
-    )
-    request = OffsetFetchRequest(
-        groups=[OffsetFetchRequestGroup(group_id=group, topics=wanted)],
-        require_stable=require_stable,
-    )
     return raw.ask(request, Prefer(9), OffsetFetchResponse).groups[0]
 
 

@@ -240,7 +240,6 @@ def test_a_broker_describes_its_own_configs_and_refuses_other_broker_ids(
     assert_none(result.error_code)
     found = {config.name: config for config in result.configs}
     assert found["log.retention.hours"].value == "168"
-    assert found["num.partitions"].value == "1"
     assert found["num.partitions"].read_only
     assert not found["message.max.bytes"].read_only
     assert found["offsets.topic.num.partitions"].value == "50"

@@ -8,13 +8,14 @@ import pytest
 
 from kbroker.compat.behaviour.groups import (
     commit,
+    coordinate,
     describe_group,
     fetch_offsets,
     heartbeat,
     stable_member,
 )
 from kbroker.compat.behaviour.release import served_versions
-from kbroker.compat.behaviour.topic_requests import assert_none, make_topic
+from kbroker.compat.behaviour.topic_requests import assert_none
 from kbroker.compat.behaviour.transactions import coordinate_transactions, init_producer_id, retried
 from kbroker.compat.kit.producers import TRANSACTION
 from kbroker.compat.marks import Sees
@@ -60,10 +61,9 @@ def test_batched_find_coordinator_finds_several_transaction_coordinators(
 
 
 def test_a_transactional_id_does_not_disturb_a_group_of_the_same_name(
-    raw: RawClient, group: str, unique: Callable[[str], str]
+    raw: RawClient, topic: str, unique: Callable[[str], str]
 ) -> None:
-    topic = unique("undisturbed")
-    make_topic(raw, topic)
+    coordinate(raw, group := unique("both"))
     joined = stable_member(raw, group)
     member = {"generation": joined.generation_id, "member_id": joined.member_id}
     assert_none(commit(raw, group, topic, 7, **member))  # type: ignore[arg-type]

@@ -16,7 +16,9 @@ from kbroker.compat.behaviour.topic_requests import (
     make_topic,
     produce,
 )
+from kbroker.compat.differential.scenarios.produce import with_field
 from kbroker.compat.kit.batches import batch
+from kbroker.storage.record.batch import MAX_TIMESTAMP_AT
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
 
@@ -53,6 +55,15 @@ def test_a_duplicate_of_one_of_the_last_five_batches_returns_its_original_offset
         assert_none(again.error_code)
         assert again.base_offset == i * 3
     assert producer.end() == 21
+
+
+def test_a_duplicate_is_detected_if_the_batches_have_no_max_timestamp(producer: Producer) -> None:
+    """Sarama has long sent -1, which makes the producer look expired to a broker that trusts it."""
+    for sequence in (0, 1, 1, 0):
+        records = with_field(producer.batch(b"v", sequence=sequence), MAX_TIMESTAMP_AT, ">q", -1)
+        answer = produce(producer.raw, producer.topic, records)
+        assert_none(answer.error_code)
+        assert answer.base_offset == sequence
 
 
 def test_a_duplicate_older_than_the_last_five_batches_is_out_of_order(producer: Producer) -> None:

@@ -140,10 +140,22 @@ def test_a_produced_record_completes_a_waiting_fetch(
     assert [bytes(one.value or b"") for one in records_of(found)] == [b"awake"]
 
 
+def test_a_fetch_with_max_wait_ms_0_returns_the_records(
+    raw: RawClient, five: tuple[str, bytes]
+) -> None:
+    assert len(records_of(fetch(raw, fetch_request(five[1], 0, max_wait_ms=0)))) == 20
+
+
+def test_a_fetch_with_min_bytes_0_returns_the_records(
+    raw: RawClient, five: tuple[str, bytes]
+) -> None:
+    assert len(records_of(fetch(raw, fetch_request(five[1], 0, min_bytes=0)))) == 20
+
+
 def test_a_fetch_at_the_log_end_succeeds_without_records(
     raw: RawClient, five: tuple[str, bytes]
 ) -> None:
-    found = fetch(raw, fetch_request(five[1], 20, max_wait_ms=0))
+    found = fetch(raw, fetch_request(five[1], 20))
     assert_none(found.error_code)
     assert records_of(found) == []
     assert found.high_watermark == 20
@@ -206,7 +218,7 @@ def test_the_id_of_a_deleted_topic_is_unknown_after_its_name_is_reused(
     assert new_id != old_id
     found = fetch(raw, fetch_request(old_id, 0, max_wait_ms=LONG_MS))
     assert_error(found.error_code, ErrorCode.UNKNOWN_TOPIC_ID)
-    assert_none(fetch(raw, fetch_request(new_id, 0, max_wait_ms=0)).error_code)
+    assert_none(fetch(raw, fetch_request(new_id, 0)).error_code)
 
 
 @pytest.mark.parametrize("version", versions(FetchRequest, first=4))

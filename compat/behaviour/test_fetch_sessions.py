@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import threading
+import time
 from typing import TYPE_CHECKING
 
 import pytest
@@ -15,6 +17,7 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
 )
 from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.waiting import until
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (
     FetchPartition,
@@ -44,7 +47,10 @@ class Session:
         self.epoch = 0
 
     def ask(
-        self, positions: dict[int, int] | None = None, forgotten: tuple[int, ...] = ()
+        self,
+        positions: dict[int, int] | None = None,
+        forgotten: tuple[int, ...] = (),
+        wait_ms: int = 100,
     ) -> FetchResponse:
         """Fetch with only the new or changed positions, and advance the session epoch."""
         partitions = [
@@ -52,8 +58,9 @@ class Session:
             for p, offset in (positions or {}).items()
         ]
         request = FetchRequest(
-            max_wait_ms=0,
-            min_bytes=0,
+            max_wait_ms=wait_ms,
+            min_bytes=1,
+            max_bytes=1 << 22,
             session_id=self.session_id,
             session_epoch=self.epoch,
             topics=[FetchTopic(name_of(self.topic_id), self.topic_id, partitions=partitions)]
@@ -100,6 +107,28 @@ def test_an_incremental_fetch_returns_only_changed_partitions(
     assert partitions_in(session.ask()) == {2}
     assert partitions_in(session.ask()) == {2}  # not moved on: the record is still there
     assert partitions_in(session.ask({2: 1})) == set()
+
+
+@pytest.mark.item(12)
+def test_an_idle_incremental_fetch_waits_for_max_wait_ms(session: Session) -> None:
+    started = time.monotonic()
+    assert partitions_in(session.ask(wait_ms=400)) == set()
+    assert time.monotonic() - started >= 0.35
+
+
+@pytest.mark.item(12)
+def test_a_produced_record_completes_a_waiting_incremental_fetch(
+    connect: Callable[[], RawClient], topic: tuple[str, bytes], session: Session
+) -> None:
+    wait_s = session.raw.capped(60) / 2
+    producer = threading.Timer(0.3, produce, (connect(), topic[0], batch(b"v")))
+    producer.start()
+    started = time.monotonic()
+    # An early response without records is the subject of another test.
+    found = until(lambda: partitions_in(session.ask(wait_ms=int(wait_s * 1000))))
+    producer.join()
+    assert time.monotonic() - started < wait_s
+    assert found == {0}
 
 
 def test_forgotten_partitions_are_not_fetched(

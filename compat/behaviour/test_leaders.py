@@ -21,7 +21,6 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Provokes
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
@@ -33,7 +32,7 @@ from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-pytestmark = [pytest.mark.item(31), pytest.mark.marked(Provokes.MISROUTING)]
+pytestmark = pytest.mark.item(31)
 
 
 @pytest.fixture

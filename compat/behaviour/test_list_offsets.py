@@ -11,16 +11,19 @@ from kbroker.compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
     assert_error,
+    assert_none,
     list_offset,
     make_topic,
     now_ms,
     produce,
 )
+from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.marks import Sees
 from kbroker.compat.served import Prefer
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from kbroker.wire.messages.list_offsets import ListOffsetsRequest
 
 if TYPE_CHECKING:
@@ -78,6 +81,18 @@ def test_a_lookup_among_unordered_timestamps_finds_the_first_at_or_after_the_tar
     assert found(raw, topic, start + 21) == (0, -1, -1, -1)
     if serves(raw, ListOffsetsRequest, 7):
         assert found(raw, topic, MAX_TIMESTAMP) == (0, start + 20, 7, 0)
+
+
+def test_a_timestamp_lookup_finds_no_offset_below_the_log_start(raw: RawClient, topic: str) -> None:
+    start = now_ms() - 100_000
+    for first in (start, start + 2):
+        produce(raw, topic, batch(b"a", b"b", timestamps=[first, first + 1]))
+    assert found(raw, topic, start) == (0, start, 0, 0)
+    for offset in (2, 3):  # between two batches, and inside one
+        request = request_for.delete_records(topic, offset)
+        deleted = raw.ask(request, Prefer(2), DeleteRecordsResponse)
+        assert_none(deleted.topics[0].partitions[0].error_code)
+        assert found(raw, topic, start) == (0, start + offset, offset, 0)
 
 
 def test_earliest_latest_and_the_other_special_timestamps_return_kafkas_offsets(

@@ -24,7 +24,6 @@ from kbroker.compat.behaviour.topic_requests import (
     whole_batches,
 )
 from kbroker.compat.behaviour.transactions import ends
-from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.marks import Sees
@@ -57,9 +56,7 @@ def topic(raw: RawClient, unique: Callable[[str], str]) -> tuple[str, bytes]:
 
 
 def read(raw: RawClient, topic_id: bytes, offset: int, isolation_level: int) -> PartitionData:
-    return fetch(
-        raw, fetch_request(topic_id, offset, isolation_level=isolation_level, max_wait_ms=1)
-    )
+    return fetch(raw, fetch_request(topic_id, offset, isolation_level=isolation_level))
 
 
 def offsets(data: PartitionData) -> list[int]:
@@ -174,9 +171,7 @@ def test_every_fetch_version_lists_the_aborted_transactions(
     producer.abort()
     comes_to(lambda: ends(raw, name), (3, 3))
     producer.send(name, b"open")
-    request = request_for.fetch(
-        name, 0, topic_id=topic_id, max_wait_ms=1, min_bytes=1, isolation_level=READ_COMMITTED
-    )
+    request = fetch_request(topic_id, 0, isolation_level=READ_COMMITTED)
     data = raw.ask(request, version, FetchResponse).responses[0].partitions[0]
     assert (data.error_code, data.high_watermark, data.last_stable_offset) == (0, 4, 3)
     assert (aborted(data), offsets(data)) == ([(aborted_id, 0)], [0, 1, 2])

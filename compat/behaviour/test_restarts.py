@@ -104,7 +104,7 @@ def restarted(
     broker, restart = restartable
     state = Restarted(broker)
     for preparation in before.PREPARATIONS:
-        name = unique("kept")
+        name = unique("both")
         try:
             with RawClient(broker.host, broker.port) as raw:
                 state.results[preparation] = name, preparation(raw, name)

@@ -7,6 +7,7 @@ the shards in turn. So a new session shares its shard with the eighth before it.
 from __future__ import annotations
 
 import time
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
@@ -34,6 +35,7 @@ PARTITIONS = 4
 CONSUMER = -1
 FOLLOWER = 77  # not a broker of the cluster, which is not checked
 STALE_S = 121  # a session is safe for two minutes
+idle_fetch = partial(FetchRequest, max_wait_ms=10, min_bytes=1)
 
 
 class Sessions:
@@ -52,8 +54,7 @@ class Sessions:
         partitions = [
             FetchPartition(partition=index, partition_max_bytes=1 << 20) for index in range(size)
         ]
-        request = FetchRequest(
-            max_wait_ms=0,
+        request = idle_fetch(
             session_epoch=0,
             replica_state=ReplicaState(replica_id=replica_id),
             topics=[FetchTopic(topic_id=self._topic_id, partitions=partitions)],
@@ -71,15 +72,13 @@ class Sessions:
 
     def give_up(self, session_id: int) -> None:
         """Close a session, as a client does when it shuts down."""
-        request = FetchRequest(max_wait_ms=0, session_id=session_id, session_epoch=-1)
+        request = idle_fetch(session_id=session_id, session_epoch=-1)
         response = self._raw.ask(request, FETCH_VERSION, FetchResponse)
         assert (response.error_code, response.session_id) == (ErrorCode.NONE, 0)
 
     def lives(self, session_id: int) -> bool:
         """Fetch in a session, and return False if it was evicted."""
-        request = FetchRequest(
-            max_wait_ms=0, session_id=session_id, session_epoch=self._epochs[session_id]
-        )
+        request = idle_fetch(session_id=session_id, session_epoch=self._epochs[session_id])
         response = self._raw.ask(request, FETCH_VERSION, FetchResponse)
         if not response.error_code:
             self._epochs[session_id] += 1

@@ -153,9 +153,10 @@ def test_partitions_and_replication_factor_of_minus_one_use_the_broker_defaults(
 ) -> None:
     require(raw, CreateTopicsRequest, 4)
     (one,) = create(raw, new_topic(unique("default"))).values()
-    if serves(raw, CreateTopicsRequest, 5):
-        assert (one.error_code, one.num_partitions, one.replication_factor) == (0, 1, 1)
     assert_none(one.error_code)
+    if serves(raw, CreateTopicsRequest, 5):
+        assert one.replication_factor == 1
+        comes_to(lambda: len(describe(raw, one.name).partitions), one.num_partitions)
 
 
 @pytest.mark.shows("CreateTopics.validate_only")

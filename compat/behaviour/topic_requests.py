@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts
-from kbroker.compat.placing import home_node, placed
+from kbroker.compat.placing import is_elsewhere, placed
 from kbroker.compat.served import BLIND_WAIT_S, NotServed, Prefer, require_configs
 from kbroker.storage.record.batch import HEADER, BatchHeader, Record, records
 from kbroker.wire.codes import ResourceType
@@ -103,9 +103,8 @@ def describe(raw: RawClient, name: str) -> MetadataResponseTopic:
 
 def broker_setting(raw: RawClient, key: str) -> str | None:
     """Return a config of the broker that raw requests go to, or None if it does not tell."""
-    node_id = home_node()
-    if node_id is None:
-        node_id = raw.ask(request_for.metadata(), Prefer(12), MetadataResponse).brokers[0].node_id
+    brokers = raw.ask(request_for.metadata(), Prefer(12), MetadataResponse).brokers
+    node_id = next(one.node_id for one in brokers if not is_elsewhere(one.node_id))
     wanted = DescribeConfigsResource(ResourceType.BROKER, str(node_id), [key])
     with suppress(NotServed, ProtocolError):
         response = raw.ask(DescribeConfigsRequest([wanted]), Prefer(4), DescribeConfigsResponse)
@@ -114,48 +113,17 @@ def broker_setting(raw: RawClient, key: str) -> str | None:
 
 
 def produce(
-    raw: RawClient,
-    topic: str,
-    records: bytes,
-    *,
-    partition: int = 0,
-    acks: int = -1,
-    transactional_id: str | None = None,
-    version: int | Prefer = PRODUCE_VERSION,
+    raw: RawClient, topic: str, data: bytes, *, version: int | Prefer = PRODUCE_VERSION, **more: Any
 ) -> PartitionProduceResponse:
-    """Produce to one partition and return its response."""
-    request = request_for.produce(
-        topic, records, partition=partition, acks=acks, transactional_id=transactional_id
-    )
-    response = raw.ask(request, version, ProduceResponse)
+    """Produce to one partition and return its response. `more` is for `request_for`."""
+    response = raw.ask(request_for.produce(topic, data, **more), version, ProduceResponse)
     return response.responses[0].partition_responses[0]
 
 
-def fetch_request(
-    topic_id: bytes,
-    offset: int,
-    *,
-    partition: int = 0,
-    max_bytes: int = 1 << 20,
-    partition_max_bytes: int = 1 << 20,
-    min_bytes: int = 1,
-    max_wait_ms: int = 500,
-    leader_epoch: int = -1,
-    isolation_level: int = READ_UNCOMMITTED,
-) -> FetchRequest:
-    """Build a Fetch request for one partition."""
-    return request_for.fetch(
-        name_of(topic_id),
-        offset,
-        partition=partition,
-        topic_id=topic_id,
-        partition_max_bytes=partition_max_bytes,
-        leader_epoch=leader_epoch,
-        max_wait_ms=max_wait_ms,
-        min_bytes=min_bytes,
-        max_bytes=max_bytes,
-        isolation_level=isolation_level,
-    )
+def fetch_request(topic_id: bytes, offset: int, **more: Any) -> FetchRequest:
+    """Build a Fetch request for one partition, as stock consumers send it unless `more` differs."""
+    usual = {"max_bytes": 1 << 20, "min_bytes": 1, "max_wait_ms": 500}
+    return request_for.fetch(name_of(topic_id), offset, topic_id=topic_id, **usual | more)
 
 
 def fetch(raw: RawClient, request: FetchRequest) -> PartitionData:
@@ -195,24 +163,10 @@ def records_of(data: PartitionData) -> list[Record]:
 
 
 def list_offset(
-    raw: RawClient,
-    topic: str,
-    timestamp: int,
-    *,
-    version: int | Prefer = LIST_OFFSETS_VERSION,
-    leader_epoch: int = -1,
-    isolation_level: int = READ_UNCOMMITTED,
-    partition: int = 0,
+    raw: RawClient, name: str, at: int, *, version: int | Prefer = LIST_OFFSETS_VERSION, **more: Any
 ) -> ListOffsetsPartitionResponse:
     """Send ListOffsets for one partition, with a timestamp or a special value."""
-    request = request_for.list_offset(
-        topic,
-        timestamp,
-        partition=partition,
-        leader_epoch=leader_epoch,
-        isolation_level=isolation_level,
-    )
-    response = raw.ask(request, version, ListOffsetsResponse)
+    response = raw.ask(request_for.list_offset(name, at, **more), version, ListOffsetsResponse)
     return response.topics[0].partitions[0]
 
 

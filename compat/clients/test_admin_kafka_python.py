@@ -44,7 +44,7 @@ def test_kafka_python_creates_describes_and_deletes_topics(
     described = {topic["name"]: topic for topic in admin.describe_topics([one, two])}
     partitions = {p["partition_index"] for p in described[one]["partitions"]}
     assert partitions == {0, 1, 2}
-    assert len(described[two]["partitions"]) == 1
+    assert described[two]["partitions"]  # as many as the broker's default
     by_partitions = admin.describe_topic_partitions([one])
     assert len(by_partitions["topics"][0]["partitions"]) == 3
     admin.delete_topics([one, two])

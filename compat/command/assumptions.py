@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.common.releases.release import find_release
 from kbroker.compat import login
-from kbroker.compat.marks import Mark, Needs, Provokes, Sees
+from kbroker.compat.marks import Mark, Needs, Sees
 from kbroker.compat.reports.circumstances import DENIALS, errors_met
 from kbroker.compat.reports.results import Check, Field, Outcome
 from kbroker.config.topic import group_keys, topic_keys
@@ -41,10 +41,9 @@ PROTOCOLS = "group.coordinator.rebalance.protocols"
 # error of all. A behaviour test retries, and so can tell the two apart.
 VERIFIED = ("Produce", "TxnOffsetCommit")
 UNVERIFIED_CODES = {"INVALID_TXN_STATE", "TRANSACTION_ABORTABLE"}
-MISROUTED = {"NOT_COORDINATOR", "NOT_LEADER_OR_FOLLOWER"}
 REPLICAS = (Sees.OTHER_BROKERS, "DescribeQuorum")
 TOKENS = (f"{verb}DelegationToken" for verb in ("Create", "Renew", "Expire", "Describe"))
-LOGIN = (Sees.LOGIN, "SaslHandshake", "SaslAuthenticate", *TOKENS)
+LOGIN: Subjects = (Sees.LOGIN, "SaslHandshake", "SaslAuthenticate", *TOKENS)
 CONSUMER_GROUPS = (Sees.CONSUMER_GROUPS, "ConsumerGroupHeartbeat", "ConsumerGroupDescribe")
 STREAMS_GROUPS = (Sees.STREAMS_GROUPS, "StreamsGroupHeartbeat", "StreamsGroupDescribe")
 TRANSACTIONS = (
@@ -121,11 +120,10 @@ class Doubts:
             check = without_predated(check, self._novelties.explaining)
         kept, reason = [], ""
         for one in check.differences:
-            subjects = {*marks, *one.marks, TEST if "/test_" in check.id else one.api}
+            subjects: Subjects = [*marks, *one.marks, TEST if "/test_" in check.id else one.api]
             found = _first_reason(self._doubts, subjects)
-            errors = errors_met(one)
-            if self.has_acls and errors & DENIALS:
-                found = found or f"the login lacks rights: {min(errors & DENIALS)}"
+            if self.has_acls and (denials := errors_met(one) & DENIALS):
+                found = found or f"the login lacks rights: {min(denials)}"
             if {(f.path, bool(f.expected)) for f in one.fields} == {("throttle_time_ms", False)}:
                 found = found or "a quota throttles the run"
             lists_operations = {"authorized_operations" in f.path for f in one.fields} == {True}
@@ -137,9 +135,6 @@ class Doubts:
                 {str(f.expected), str(f.actual)} == UNVERIFIED_CODES for f in one.fields
             ):
                 found = found or "on Kafka, a concurrent request can decide between these errors"
-            is_misrouted = one.failure and errors & MISROUTED and Provokes.MISROUTING not in marks
-            if len(self._node_ids) > 1 and is_misrouted:
-                found = found or ONE_BROKER
             if found:
                 reason = found
                 check.not_compared.append(one.step)

@@ -11,7 +11,7 @@ from fnmatch import fnmatchcase
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from kbroker.compat.compare import ABSENT, SILENT, UNHEARD
+from kbroker.compat.compare import ABSENT, SILENT
 
 if TYPE_CHECKING:
     from kbroker.compat.compare import Difference
@@ -287,13 +287,6 @@ REASONS = {
     "named requests": "More responses name the request that came in place of a SaslAuthenticate.",
     "own documentation": "kbroker has its own sentences for the documentation of configs.",
 }
-
-
-def is_known_silence(difference: Difference) -> bool:
-    """Return whether both sides were silent at a step that Apache Kafka is known to ignore."""
-    return difference.path == UNHEARD and any(
-        choice.left == SILENT and choice.speaks_of(difference) for choice in CHOICES
-    )
 
 
 def choice_for(difference: Difference) -> Choice | None:

@@ -31,7 +31,7 @@ def unless_turned_off(run: Callable[[Peer], None]) -> Callable[[Peer], None]:
 
     @wraps(run)
     def checked(peer: Peer) -> None:
-        group = peer.name("any")
+        group = peer.coordinated("any")
         heartbeat = ConsumerGroupHeartbeatRequest(group_id=group, member_id="m", member_epoch=1)
         response = peer.quietly(heartbeat, 0, ConsumerGroupHeartbeatResponse)
         if response.error_code != ErrorCode.UNSUPPORTED_VERSION:
@@ -67,7 +67,7 @@ class Stage:
 class Group:
     def __init__(self, stage: Stage, label: str, version: int) -> None:
         self.stage, self.peer, self.label, self.version = stage, stage.peer, label, version
-        self.id = stage.peer.name(label)
+        self.id = stage.peer.coordinated(label)
 
     def configure(self, key: str, value: str) -> None:
         request = alter(GROUP, self.id, (key, SET, value))

@@ -13,9 +13,7 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindC
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
-from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-)
+from kbroker.wire.messages.offset_commit import OffsetCommitRequest
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
@@ -94,12 +92,7 @@ def sync(
 def heartbeat(
     group: str, member_id: str, generation: int, instance: str | None = None
 ) -> HeartbeatRequest:
-    return HeartbeatRequest(
-        group_id=group,
-        member_id=member_id,
-        generation_id=generation,
-        group_instance_id=instance,
-    )
+    return HeartbeatRequest(group, generation, member_id, group_instance_id=instance)
 
 
 def leave(group: str, version: int, *members: tuple[str, str | None]) -> LeaveGroupRequest:
@@ -164,7 +157,7 @@ def await_coordinator(peer: Peer, *groups: str) -> None:
             lambda answer: not answer.coordinators[0].error_code,
         ).coordinators[0]
         if is_elsewhere(found.node_id):
-            continue  # a scenario that uses its groups does not run on a larger cluster
+            continue  # such as the empty id, which `Peer.coordinated` cannot place
         peer.wait(
             OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=[])]),
             9,

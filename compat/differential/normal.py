@@ -398,9 +398,14 @@ def _text(text: str, names: Names) -> str:
     return names.texts[text]
 
 
+def without_prefix(text: str, prefix: str) -> str:
+    """Put @ for a scenario's prefix, and for the number that `Peer.coordinated` may add to it."""
+    return re.sub(rf"{re.escape(prefix)}(\.\d+(?=-))?", "@", text)
+
+
 def _new_text(text: str, names: Names) -> str:
     """Normalise a string: shorten the prefix, name random ids, and make times relative."""
-    text = text.replace(names.prefix, "@").replace(names.prefix.encode().hex(), "@")
+    text = without_prefix(text, names.prefix).replace(names.prefix.encode().hex(), "@")
     text = CLOCK_BOUNDS.sub(  # the upper bound may have overflowed
         lambda found: f"within [CLOCK, CLOCK+{(int(found[2]) - int(found[1])) % 2**64}]", text
     )

@@ -10,12 +10,15 @@ import re
 import time
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from itertools import count
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from kbroker.compat.brokers import Broker
 from kbroker.compat.compare import ANSWERED, CLOSED, FRAMES, GARBLED, NOTE, SILENT
 from kbroker.compat.fatal import avoiding
 from kbroker.compat.guard import Unsafe
 from kbroker.compat.kit.frames import request_frame
+from kbroker.compat.placing import GROUP, first_coordinated
 from kbroker.compat.raw import ConnectionClosed, RawClient
 from kbroker.compat.served import BLIND_WAIT_S, NotServed, Prefer, fitted, nearest, restored
 from kbroker.compat.tree import tree_of
@@ -23,6 +26,8 @@ from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ProtocolError, UnsupportedFieldError
 from kbroker.wire.frame import parse_response_header
+
+from .normal import without_prefix
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -163,6 +168,11 @@ class Peer:
     def name(self, text: str) -> str:
         """Return a topic or group name that only this scenario uses."""
         return f"{self.prefix}-{text}"
+
+    def coordinated(self, text: str, kind: int = GROUP) -> str:
+        """Like `name`, but in a cluster it finds a name whose coordinator is this broker."""
+        names = (f"{self.prefix}{f'.{n}' if n else ''}-{text}" for n in count())
+        return first_coordinated(Broker(self.port, self.host), names, kind)
 
     @contextmanager
     def labelled(self, label: str) -> Iterator[None]:
@@ -487,7 +497,7 @@ class Peer:
         sent_as: int | None = None,
     ) -> None:
         if step and step != PREPARATION:  # only named steps are compared
-            step = step.replace(self.prefix, "@") + self._label
+            step = without_prefix(step, self.prefix) + self._label
             if (step, api, version) in self._taken:
                 raise RepeatedStep(f"{api} v{version} has two steps named {step!r}")
             self._taken.add((step, api, version))

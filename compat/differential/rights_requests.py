@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 Requests = dict[ApiKey, list[dict[str, Any]]]
 TIMEOUT = {"timeout_ms": 30_000}
+WAIT = {"max_wait_ms": 10, "min_bytes": 1}
 # No coordinator knows this producer, so an authorized request changes nothing.
 PRODUCER = {"producer_id": 1 << 40, "producer_epoch": 0}
 
@@ -85,10 +86,10 @@ def _records(names: Names) -> Requests:
             ),
         ],
         ApiKey.FETCH: [
-            {"topics": fetched},
-            {"topics": fetched, "replica_id": 7, "replica_state": {"replica_id": 7}},
+            {"topics": fetched, **WAIT},
+            {"topics": fetched, "replica_id": 7, "replica_state": {"replica_id": 7}, **WAIT},
         ],
-        ApiKey.LIST_OFFSETS: [{"replica_id": -1, "topics": topics}],
+        ApiKey.LIST_OFFSETS: [{"replica_id": -1, "topics": topics, **TIMEOUT}],
         ApiKey.OFFSET_FOR_LEADER_EPOCH: [{"topics": topics}],
         ApiKey.DESCRIBE_PRODUCERS: [{"topics": topics}],
         ApiKey.DELETE_RECORDS: [{"topics": names.topics(partitions=[{"offset": 1}]), **TIMEOUT}],
@@ -145,6 +146,7 @@ def _share(names: Names) -> Requests:
     for group_id in names.ids:
         member = {"group_id": group_id, "member_id": "m"}
         for topic in topics[:2]:
+            unknown = {**topic, "partitions": [{"partition_index": 9}]}
             accepted = {
                 "partition_index": 9,
                 "acknowledgement_batches": [{"acknowledge_types": [1]}],
@@ -154,15 +156,13 @@ def _share(names: Names) -> Requests:
                     "member_epoch": 1,
                     "subscribed_topic_names": [topic["name"]],
                 },
-                ApiKey.SHARE_FETCH: {"topics": [{**topic, "partitions": [{"partition_index": 9}]}]},
+                ApiKey.SHARE_FETCH: {"topics": [unknown], "max_records": 500, **WAIT},
                 ApiKey.SHARE_ACKNOWLEDGE: {
                     "share_session_epoch": -1,
                     "topics": [{**topic, "partitions": [accepted]}],
                 },
                 ApiKey.DELETE_SHARE_GROUP_OFFSETS: {"topics": [topic]},
-                ApiKey.ALTER_SHARE_GROUP_OFFSETS: {
-                    "topics": [{**topic, "partitions": [{"partition_index": 9}]}]
-                },
+                ApiKey.ALTER_SHARE_GROUP_OFFSETS: {"topics": [unknown]},
             }
             for key, fields in of_topic.items():
                 requests.setdefault(key, []).append(member | fields)

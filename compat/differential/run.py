@@ -124,22 +124,22 @@ def compare_with_recording(
     """Run the scenarios on a broker, and compare its responses with a recording."""
     started = time.monotonic()
     side = Side.of(right.host, right.port)
-    report = Report(str(recording), right.bootstrap, seed=seed or new_seed())
-    versions = _shared(report, recording.served, side.served)
+    versions, seed = askable(recording.served, side.served), seed or new_seed()
     chosen = runnable(scenarios, versions)
-    observed = run_all(chosen, {"r": side}, versions, report.seed, at_once=at_once)
+    observed = run_all(chosen, {"r": side}, versions, seed, at_once=at_once)
     right_observed = {s.name: one["r"] for s, one in zip(chosen, observed, strict=True)}
-    run = Run(report, recording.scenarios, right_observed)
-    _compare(run, versions, recorded=True)
-    report.seconds = time.monotonic() - started
+    run = compare_observed(recording, right.bootstrap, right_observed, side.served)
+    run.report.seed, run.report.seconds = seed, time.monotonic() - started
     return run
 
 
-def compare_observed(recording: Recording, name: str, observed: dict[str, Observations]) -> Run:
-    """Compare existing transcripts of the broker `name` with a recording."""
+def compare_observed(
+    recording: Recording, name: str, observed: dict[str, Observations], served: Served | None = None
+) -> Run:
+    """Compare the transcripts of a broker with a recording, whose versions are the default."""
     report = Report(str(recording), name)
     run = Run(report, recording.scenarios, observed)
-    _compare(run, _shared(report, recording.served, recording.served), recorded=True)
+    _compare(run, _shared(report, recording.served, served or recording.served), recorded=True)
     return run
 
 

@@ -69,7 +69,7 @@ class Stage:
 
 class Group:
     def __init__(self, peer: Peer, topic: Topic, label: str) -> None:
-        self.peer, self.topic, self.label, self.id = peer, topic, label, peer.name(label)
+        self.peer, self.topic, self.label, self.id = peer, topic, label, peer.coordinated(label)
 
     def probe(self, step: str, request: Any, version: int) -> None:
         self.peer.probe(f"{self.label}: {step}", request, version)

@@ -27,7 +27,6 @@ from kbroker.wire.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsRequest,
     ListOffsetsResponse,
-    ListOffsetsTopic,
 )
 from kbroker.wire.messages.metadata import (
     MetadataRequest,
@@ -42,6 +41,8 @@ from kbroker.wire.messages.produce import (
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+
+    from kbroker.wire.message import Message
 
     from .peer import Peer
 
@@ -86,7 +87,7 @@ def create_topic(peer: Peer, topic: CreatableTopic, config: Mapping[str, str]) -
 
 
 def usable(peer: Peer, name: str, partitions: int) -> Topic:
-    """Wait until all partitions of a topic are usable, and return the topic.
+    """Wait until that many partitions of a topic are usable, and return the topic.
 
     Apache Kafka responds to CreateTopics before the partitions have leaders, and Metadata may name
     a leader that is not ready.
@@ -96,12 +97,15 @@ def usable(peer: Peer, name: str, partitions: int) -> Topic:
         peer.last(MetadataRequest),
         MetadataResponse,
         lambda answer: (
-            not answer.topics[0].error_code and len(answer.topics[0].partitions) == partitions
+            not answer.topics[0].error_code and len(answer.topics[0].partitions) >= partitions
         ),
     ).topics[0]
-    asked = [ListOffsetsPartition(partition_index=i, timestamp=LATEST) for i in range(partitions)]
+    ends = request_for.list_offset(name, LATEST)
+    ends.topics[0].partitions = [
+        ListOffsetsPartition(partition_index=i, timestamp=LATEST) for i in range(partitions)
+    ]
     peer.wait(
-        ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=name, partitions=asked)]),
+        ends,
         peer.last(ListOffsetsRequest),
         ListOffsetsResponse,
         lambda answer: not any(p.error_code for p in answer.topics[0].partitions),
@@ -110,6 +114,17 @@ def usable(peer: Peer, name: str, partitions: int) -> Topic:
         found.topic_id.hex(), f"id {len(peer.topic_ids)} of {name.removeprefix(peer.prefix)}"
     )
     return Topic(name, found.topic_id, partitions)
+
+
+def probe_new_topic(peer: Peer, step: str, request: Message, version: int) -> None:
+    """Compare a response about a topic with the default number of partitions, as if that were 1."""
+    if peer.probe(step, request, version):
+        response: Any = peer.transcript[-1].answer
+        for topic in response["topics"]:
+            if topic.get("num_partitions", 0) > 1:
+                topic["num_partitions"] = 1
+            if "partitions" in topic:
+                topic["partitions"] = [p for p in topic["partitions"] if not p["partition_index"]]
 
 
 def delete(peer: Peer, topic: Topic) -> None:

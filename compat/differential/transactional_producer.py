@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.producers import TransactionalState
+from kbroker.compat.placing import TRANSACTION, home_node, is_elsewhere
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnResponse
 from kbroker.wire.messages.add_partitions_to_txn import (
@@ -38,15 +39,18 @@ def await_transactions(peer: Peer) -> None:
     """Wait until there are producer ids, and every transactional id has its coordinator."""
     for _ in range(2):  # on a fresh broker, use up 0 and 1, which steps send as wrong ids
         new_producer(peer)
-    peer.until(
-        TransactionalState("any").find_request(),
+    names = [peer.name(f"{i}") for i in range(PLACES)]
+    keys = names[:1] if home_node() is None else names
+    found = peer.until(
+        FindCoordinatorRequest(key_type=TRANSACTION, coordinator_keys=keys),
         peer.last(FindCoordinatorRequest),
         FindCoordinatorResponse,
-        lambda answer: not answer.coordinators[0].error_code,
+        lambda answer: not any(one.error_code for one in answer.coordinators),
     )
+    elsewhere = {one.key for one in found.coordinators if is_elsewhere(one.node_id)}
     there = (ErrorCode.NONE, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
     peer.wait(
-        DescribeTransactionsRequest(transactional_ids=[peer.name(f"{i}") for i in range(PLACES)]),
+        DescribeTransactionsRequest(transactional_ids=sorted({*names} - elsewhere)),
         0,
         DescribeTransactionsResponse,
         lambda answer: all(one.error_code in there for one in answer.transaction_states),
@@ -62,7 +66,7 @@ class Producer(TransactionalState):
 
     @classmethod
     def new(cls, peer: Peer, text: str) -> Producer:
-        producer = cls(peer, peer.name(text))
+        producer = cls(peer, peer.coordinated(text, TRANSACTION))
         producer.init()
         return producer
 

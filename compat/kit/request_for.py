@@ -13,7 +13,6 @@ from kbroker.wire.messages import create_topics as _create_topics
 from kbroker.wire.messages import delete_records as _delete_records
 from kbroker.wire.messages import describe_log_dirs as _log_dirs
 from kbroker.wire.messages import fetch as _fetch
-from kbroker.wire.messages import incremental_alter_configs as _alter_configs
 from kbroker.wire.messages import join_group as _join_group
 from kbroker.wire.messages import list_offsets as _list_offsets
 from kbroker.wire.messages import metadata as _metadata
@@ -48,17 +47,6 @@ def create_topic(
         name=topic, num_partitions=partitions, replication_factor=replicas, configs=own
     )
     return _create_topics.CreateTopicsRequest(topics=[one], **fields)
-
-
-def set_configs(
-    resource_type: int, name: str, values: Mapping[str, str | None], **fields: Any
-) -> _alter_configs.IncrementalAlterConfigsRequest:
-    """Build an IncrementalAlterConfigs request that sets each key of `values`."""
-    configs = [_alter_configs.AlterableConfig(name=k, value=v) for k, v in values.items()]
-    resource = _alter_configs.AlterConfigsResource(
-        resource_type=resource_type, resource_name=name, configs=configs
-    )
-    return _alter_configs.IncrementalAlterConfigsRequest(resources=[resource], **fields)
 
 
 def reassign(
@@ -115,13 +103,16 @@ def list_offset(
     partition: int = 0,
     leader_epoch: int = -1,
     replica_id: int = -1,
+    timeout_ms: int = 30_000,
     **fields: Any,
 ) -> _list_offsets.ListOffsetsRequest:
     wanted = _list_offsets.ListOffsetsPartition(
         partition_index=partition, timestamp=timestamp, current_leader_epoch=leader_epoch
     )
     one = _list_offsets.ListOffsetsTopic(name=topic, partitions=[wanted])
-    return _list_offsets.ListOffsetsRequest(replica_id=replica_id, topics=[one], **fields)
+    return _list_offsets.ListOffsetsRequest(
+        replica_id=replica_id, timeout_ms=timeout_ms, topics=[one], **fields
+    )
 
 
 def end_of_epoch(

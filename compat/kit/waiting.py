@@ -6,11 +6,8 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 import time
-from typing import TYPE_CHECKING, Any, TypeVar
-
-import trio
+from typing import TYPE_CHECKING, TypeVar
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
@@ -78,24 +75,6 @@ def until(
             break
     assert found  # the attempts end only by raising
     return found
-
-
-async def until_async(
-    condition: Callable[[], Any],
-    explain: object = None,
-    *,
-    timeout_s: float = TIMEOUT_S,
-    interval_s: float = INTERVAL_S,
-) -> Any:
-    """Do as `until` on Trio's clock, which may be virtual. `condition` may be async."""
-    deadline = trio.current_time() + timeout_s
-    while True:
-        found = condition()
-        if found := await found if inspect.isawaitable(found) else found:
-            return found
-        if trio.current_time() > deadline:
-            raise WaitTimeout(timeout_s, explain or _name_of(condition))
-        await trio.sleep(interval_s)
 
 
 def read_until(

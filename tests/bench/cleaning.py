@@ -7,7 +7,6 @@ from contextlib import suppress
 from itertools import cycle, islice
 from typing import TYPE_CHECKING
 
-from kbroker.compat.kit import request_for
 from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.incremental_alter_configs import (
@@ -19,6 +18,7 @@ from tests.bench.frames import batch, produce_frame
 from tests.bench.load import create_topic
 from tests.bench.probe import Probe, send_all
 from tests.bench.process_stats import cpu_s
+from tests.kit.messages import set_configs
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -110,7 +110,7 @@ def _fill(broker: BrokerProcess, name: str, sizes: Sizes) -> None:
 
 def _alter(broker: BrokerProcess, kind: int, name: str, key: str, value: str) -> None:
     """Set a configuration key of a resource."""
-    request = request_for.set_configs(kind, name, {key: value})
+    request = set_configs(kind, name, {key: value})
     with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
         (changed,) = client.ask(request, ALTER, IncrementalAlterConfigsResponse).responses
     if changed.error_code:

@@ -12,9 +12,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat import apache
-from kbroker.compat.brokers import ApacheKafka, CommandBroker, Kbroker
+from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.local.syncing import UNSYNCED
 from kbroker.system.python import IS_JIT_TESTED, JIT_VARIABLE
+from tests.bench.command_broker import CommandBroker
 from tests.bench.load import output_of
 from tests.bench.parts import GROUPS
 from tests.bench.rows import KFAKE, OURS, OURS_WITH_JIT, PEER

@@ -9,7 +9,6 @@ from statistics import mean, median
 from threading import Timer
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.compat.brokers import CommandBroker
 from kbroker.compat.raw import RawClient
 from kbroker.storage.record.scanning import COMPILED
 from kbroker.wire.messages.list_offsets import (
@@ -19,6 +18,7 @@ from kbroker.wire.messages.list_offsets import (
     ListOffsetsTopic,
 )
 from tests.bench import admin, cleaning
+from tests.bench.command_broker import CommandBroker
 from tests.bench.findings import Findings
 from tests.bench.frames import batch, check_produced, produce_frame
 from tests.bench.process_stats import cpu_s, jit_cpu_s

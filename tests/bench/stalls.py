@@ -22,6 +22,7 @@ from kbroker.wire.response_errors import error_codes
 from tests.bench import admin
 from tests.bench.findings import Findings
 from tests.bench.load import create_topic
+from tests.kit.messages import set_configs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -72,9 +73,7 @@ def _measure(
     """Return the longest ping during a request, and the time until its response, in ms."""
     with _connect(broker) as client:
         # A change of the metadata empties kbroker's cache of Metadata responses.
-        change = request_for.set_configs(
-            ResourceType.TOPIC, TOPIC, {"flush.ms": f"{10**9 + number}"}
-        )
+        change = set_configs(ResourceType.TOPIC, TOPIC, {"flush.ms": f"{10**9 + number}"})
         _check(client.ask(change, 1, _response_class(change)))
     ping_ms, whole_ms, frame = longest_ping(broker, lambda client: client.send(request, version))
     if number == WARM_UPS - 1:

@@ -13,7 +13,6 @@ from kbroker.broker.metadata_log.format import read_bootstrap
 from kbroker.broker.metadata_log.log import MetadataLogConfig
 from kbroker.broker.metadata_log.snapshots import SnapshotFile, snapshot_name
 from kbroker.common.releases.release import RELEASES
-from kbroker.compat.kit import request_for
 from kbroker.controller.bootstrap import (
     BOOTSTRAP_SNAPSHOT,
     bootstrap_batches,
@@ -44,6 +43,7 @@ from kbroker.wire.records.end_transaction_record import EndTransactionRecord
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord
 from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord
 from kbroker.wire.uuids import parse_uuid
+from tests.kit.messages import set_configs
 from tests.sim.simulator.disk import PowerLoss
 
 from .parts import CLUSTER, DATA, DIRECTORY, LEVELS, Machine, topic
@@ -141,9 +141,7 @@ async def update(controller: Controller, feature: str, level: int, how: UpgradeT
 
 
 async def set_min_isr(controller: Controller, value: str) -> None:
-    request = request_for.set_configs(
-        ResourceType.BROKER, CLUSTER_DEFAULT, {"min.insync.replicas": value}
-    )
+    request = set_configs(ResourceType.BROKER, CLUSTER_DEFAULT, {"min.insync.replicas": value})
     response = await controller.channel.send(request)
     assert isinstance(response, IncrementalAlterConfigsResponse)
     assert response.responses[0].error_code == 0

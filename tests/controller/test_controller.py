@@ -11,7 +11,6 @@ import trio
 from kbroker.broker.metadata_log.log import MetadataLogConfig
 from kbroker.broker.metadata_log.snapshots import SnapshotFile, snapshot_name
 from kbroker.common.releases.release import RELEASES
-from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.config.schema import ConfigSchema
@@ -32,6 +31,7 @@ from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopic
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 from kbroker.wire.records.quorum_state_data import QuorumStateData
+from tests.kit.messages import set_configs
 
 from . import parts
 from .parts import DATA, LEVELS, Machine, registration, topic
@@ -269,7 +269,7 @@ async def test_a_request_sees_a_min_isr_change_that_is_not_committed_yet(
         controller.add_listener(lambda delta, *_: configs.apply(delta.configs_changed))
 
     def set_min_isr(value: str) -> IncrementalAlterConfigsRequest:
-        return request_for.set_configs(4, "", {"min.insync.replicas": value})
+        return set_configs(4, "", {"min.insync.replicas": value})
 
     async with Machine().running(on_open=follow) as controller, trio.open_nursery() as nursery:
         registered = await controller.handle(registration(2))

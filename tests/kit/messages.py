@@ -1,5 +1,10 @@
-"""Build requests of any API from field names, and find the error codes of any response."""
+"""Build requests from field names or configs, and find the error codes of any response."""
 
+from kbroker.wire.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
 from kbroker.wire.schema import fields_of
 
 
@@ -28,3 +33,12 @@ def error_codes(value):
             codes.add(getattr(value, name))
         codes |= error_codes(getattr(value, name))
     return codes
+
+
+def set_configs(resource_type, name, values, **fields):
+    """Build an IncrementalAlterConfigs request that sets each key of `values`."""
+    configs = [AlterableConfig(name=k, value=v) for k, v in values.items()]
+    resource = AlterConfigsResource(
+        resource_type=resource_type, resource_name=name, configs=configs
+    )
+    return IncrementalAlterConfigsRequest(resources=[resource], **fields)

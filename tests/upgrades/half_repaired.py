@@ -20,13 +20,13 @@ from pathlib import Path
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
 from kbroker.storage.record.any_format import batches, records
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from tests.interop.quorum.nodes import BROKER, nodes, started
 from tests.interop.replication import cluster_admin
+from tests.kit.messages import set_configs
 
 from .record import install, pack
 
@@ -110,7 +110,7 @@ def record(python, folder, policy, output):
     with started(cluster):
         fill(leader.bootstrap, policy)
         rate = {"follower.replication.throttled.rate": "500"}  # so that it can be stopped halfway
-        request = request_for.set_configs(ResourceType.BROKER, "", rate)
+        request = set_configs(ResourceType.BROKER, "", rate)
         cluster_admin.ask(
             cluster, lambda client: client.ask_any(request, IncrementalAlterConfigsResponse)
         )

@@ -11,7 +11,6 @@ from kbroker.client.connection import Connection
 from kbroker.client.security import secured
 from kbroker.common.network.transport import open_stream
 from kbroker.common.security.acl import Permission
-from kbroker.compat.kit.waiting import until_async
 from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.security.authentication.scram_users import parse_users
 from kbroker.security.authentication.sides import client_security
@@ -22,6 +21,7 @@ from tests.kbroker.broker.coordinators.group.streams.streams_group import join_r
 from tests.kbroker.security.authentication.secured_broker import PASSWORD, SCRAM, jaas, login
 from tests.kbroker.security.authorization.authorizing_broker import acl
 from tests.kit.messages import error_codes, filled
+from tests.kit.trio_waiting import until_async
 
 HOST = "127.0.0.1"
 CENTURY_MS = str(100 * 365 * 86_400_000)

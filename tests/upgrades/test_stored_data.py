@@ -14,10 +14,10 @@ from kbroker.client.cluster import connect
 from kbroker.client.errors import BrokerError
 from kbroker.client.records.reading import Isolation
 from kbroker.compat.kit.ports import free_ports
-from kbroker.compat.kit.waiting import until_async
 from kbroker.storage.producer.snapshot import decode_snapshot
 from kbroker.testing import broker
 from tests.kit.reading import read_to_end
+from tests.kit.trio_waiting import until_async
 
 from . import half_repaired, later_state, more_state, three_nodes
 from .archives import assert_records_are_whole, unpack

@@ -8,8 +8,8 @@ from pathlib import Path
 from kbroker.client.admin import cluster_state
 from kbroker.client.cluster import connect
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import until_async
 from tests.kit.signals import send
+from tests.kit.trio_waiting import until_async
 
 from .more_state import HOST, asking
 

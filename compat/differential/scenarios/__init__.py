@@ -65,20 +65,15 @@ def scenario(
 
 def all_scenarios() -> list[Scenario]:
     """Return the scenarios of every module in this package, in order."""
-    return _scenarios_of(__name__)
-
-
-def cluster_scenarios() -> list[Scenario]:
-    """Return the scenarios that need three brokers, and talk to broker 1."""
-    return _scenarios_of(f"{__name__}.clusters")
+    return scenarios_of(__name__)
 
 
 def secured_scenarios() -> list[Scenario]:
     """Return the scenarios that need a broker from `secured.secured_broker`."""
-    return _scenarios_of(f"{__name__}.secured")
+    return scenarios_of(f"{__name__}.secured")
 
 
-def _scenarios_of(package: str) -> list[Scenario]:
+def scenarios_of(package: str) -> list[Scenario]:
     import pkgutil
 
     found: list[Scenario] = []

@@ -53,7 +53,7 @@ if TYPE_CHECKING:
 
 @scenario(DeleteRecordsRequest)
 def deleted_records(peer: Peer) -> None:
-    await_coordinator(peer, peer.name("group"))  # which makes the internal topic
+    await_coordinator(peer, peer.coordinated("group"))  # which makes the internal topic
     for version in peer.shared(DeleteRecordsRequest):
         topic = make_topic(peer, f"records-{version}", 2)
         compact = make_topic(peer, f"compact-{version}", cleanup_policy="compact")
@@ -82,7 +82,7 @@ def deleted_records(peer: Peer) -> None:
         fill(peer, topic, batch(peer, b"f"))
         read_back(peer, f"v{version} from the beginning", topic)
         ends(peer, f"v{version} at the end", topic)
-        peer.probe(f"v{version} nothing", DeleteRecordsRequest(timeout_ms=1), version)
+        peer.probe(f"v{version} nothing", DeleteRecordsRequest(timeout_ms=10_000), version)
 
 
 @scenario(DescribeProducersRequest)

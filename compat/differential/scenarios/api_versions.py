@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.differential import config_requests
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.marks import Sees
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
@@ -36,7 +37,7 @@ def destinations(peer: Peer) -> None:
     described = peer.quietly(
         DescribeClusterRequest(), peer.last(DescribeClusterRequest), DescribeClusterResponse
     )
-    cluster_id, node_id = described.cluster_id, described.brokers[0].broker_id
+    cluster_id, node_id = described.cluster_id, config_requests.node_id(peer)
     for version in peer.shared(ApiVersionsRequest, 5):
         for step, cluster, node in (
             ("nobody", None, -1),

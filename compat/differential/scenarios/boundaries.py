@@ -125,19 +125,25 @@ LEFT_OUT |= {
         "AlterPartitionReassignments",
     )
 }
-TIMEOUT_MS = 10_000
 # Fields that make a request valid, keep it from waiting, and limit its effects.
 WHOLE: dict[int, dict[str, object]] = {
     ApiKey.PRODUCE: {"acks": 1, "transactional_id": None},
     ApiKey.METADATA: {"allow_auto_topic_creation": False},
-    ApiKey.CREATE_TOPICS: {"validate_only": True, "timeout_ms": TIMEOUT_MS},
-    ApiKey.CREATE_PARTITIONS: {"validate_only": True, "timeout_ms": TIMEOUT_MS},
-    ApiKey.DELETE_TOPICS: {"timeout_ms": TIMEOUT_MS},
+    ApiKey.CREATE_TOPICS: {"validate_only": True},
+    ApiKey.CREATE_PARTITIONS: {"validate_only": True},
     ApiKey.ALTER_CONFIGS: {"validate_only": True},
     ApiKey.INCREMENTAL_ALTER_CONFIGS: {"validate_only": True},
     ApiKey.API_VERSIONS: {"client_software_name": "a", "client_software_version": "1"},
     ApiKey.STREAMS_GROUP_HEARTBEAT: {"instance_id": None, "member_epoch": 1},
     ApiKey.INIT_PRODUCER_ID: {"transactional_id": None},
+}
+# Limits that no client leaves at 0. The wait is short, since many of these fetches get nothing.
+USUAL = {
+    "timeout_ms": 10_000,
+    "max_wait_ms": 10,
+    "min_bytes": 1,
+    "max_records": 500,
+    "partition_max_bytes": 1 << 20,
 }
 # Fields in which the default, 0, makes a request malformed, or any name is refused.
 CODES: dict[str, object] = {
@@ -151,10 +157,12 @@ MARKS = [Unsent.EXTREME, Needs.DISPOSABLE, Needs.ONE_BROKER]
 
 
 def filled(peer: Peer, struct: Struct, version: int) -> None:
-    """Give each list one element and each string a name that does not exist."""
+    """Give each list one element, each string a name that does not exist, and usual limits."""
     for field in fields(struct, version):
         if field.name in CODES:
             setattr(struct, field.name, CODES[field.name])
+        elif field.name in USUAL:
+            setattr(struct, field.name, getattr(struct, field.name) or USUAL[field.name])
         elif field.is_array:
             setattr(struct, field.name, [sample(peer, field, version)])
         elif field.element in ("string", "records") or not isinstance(field.element, str):
@@ -250,7 +258,7 @@ def streams_apis(peer: Peer) -> None:
 
 
 def one_field_at_a_time(peer: Peer, keys: tuple[ApiKey, ...] = BY_FIELD) -> None:
-    await_coordinator(peer, peer.name("none"))
+    await_coordinator(peer, peer.coordinated("none"))
     await_transactions(peer)
     for key in keys:
         api = API_TABLE[key].name

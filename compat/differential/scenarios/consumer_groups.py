@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.consumer_members import Group
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Needs.ONE_BROKER, Sees.CONSUMER_GROUPS]
+MARKS = [Sees.CONSUMER_GROUPS]
 APIS = (ConsumerGroupHeartbeatRequest, ConsumerGroupDescribeRequest)
 
 

@@ -16,7 +16,7 @@ from kbroker.compat.differential.group_requests import (
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.consumer_groups import APIS
 from kbroker.compat.differential.scenarios.group_offsets import fetch
-from kbroker.compat.marks import Needs, Sees
+from kbroker.compat.marks import Sees
 from kbroker.wire.codec import encode
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.consumer_members import Group
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Needs.ONE_BROKER, Sees.CONSUMER_GROUPS]
+MARKS = [Sees.CONSUMER_GROUPS]
 
 
 class Classic(Member):

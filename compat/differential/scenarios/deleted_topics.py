@@ -63,11 +63,11 @@ def use(peer: Peer, when: str, topic: Topic, group: str) -> None:
     FetchRequest,
     OffsetCommitRequest,
     OffsetFetchRequest,
-    marks=[Needs.DELETION, Needs.ONE_BROKER],
+    marks=[Needs.DELETION],
 )
 def used(peer: Peer) -> None:
     """Use a topic before its deletion, after it, and after the name is reused."""
-    group = peer.name("group")
+    group = peer.coordinated("group")
     await_coordinator(peer, group)
     topic = make_topic(peer, "used", 2)
     fill(peer, topic, batch(peer, b"a"))

@@ -21,6 +21,9 @@ from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
+WAIT_MS = 500  # the default of stock consumers
+IDLE_MS = 10  # for the steps that get neither records nor an error, and so wait to the end
+
 
 def fetch_topic(topic: Topic, version: int, *parts: FetchPartition) -> FetchTopic:
     """Build a FetchTopic with the id too, if the version takes ids."""
@@ -45,8 +48,8 @@ def part(partition: int = 0, offset: int = 0, **more: int) -> FetchPartition:
 
 def fetch(*topics: FetchTopic, **more: int) -> FetchRequest:
     return FetchRequest(
-        max_wait_ms=more.get("max_wait_ms", 0),
-        min_bytes=more.get("min_bytes", 0),
+        max_wait_ms=more.get("max_wait_ms", WAIT_MS),
+        min_bytes=more.get("min_bytes", 1),
         max_bytes=more.get("max_bytes", 1 << 22),
         isolation_level=more.get("isolation", 0),
         session_id=more.get("session", 0),
@@ -87,13 +90,14 @@ def offsets(peer: Peer) -> None:
     for version, topic in filled_by_version(peer).items():
         v = f"v{version} "
         for offset in (*range(12), -1, -2, 2**63 - 1):
-            request = fetch(fetch_topic(topic, version, part(0, offset)))
+            wait_ms = IDLE_MS if offset == 10 else WAIT_MS
+            request = fetch(fetch_topic(topic, version, part(0, offset)), max_wait_ms=wait_ms)
             peer.probe(f"{v}offset {offset}", request, version)
         for partition in (1, 3, 4, -1):
-            request = fetch(fetch_topic(topic, version, part(partition)))
+            request = fetch(fetch_topic(topic, version, part(partition)), max_wait_ms=IDLE_MS)
             peer.probe(f"{v}partition {partition}", request, version)
         for offset in (0, 1):
-            request = fetch(fetch_topic(topic, version, part(1, offset)))
+            request = fetch(fetch_topic(topic, version, part(1, offset)), max_wait_ms=IDLE_MS)
             peer.probe(f"{v}empty, offset {offset}", request, version)
         for isolation in (1, 2, -1):
             request = fetch(fetch_topic(topic, version, part(0, 3)), isolation=isolation)
@@ -119,7 +123,7 @@ def wrong_topics(peer: Peer) -> None:
     for version, topic in filled_by_version(peer).items():
         v = f"v{version} "
         for label, one in (("missing", missing), ("unnamed", unnamed), ("wrong", wrong)):
-            request = fetch(fetch_topic(one, version, part()), max_wait_ms=500, min_bytes=1)
+            request = fetch(fetch_topic(one, version, part()))
             peer.probe(f"{v}{label}", request, version)
             both = fetch(fetch_topic(one, version, part()), fetch_topic(topic, version, part()))
             peer.probe(f"{v}{label} and one", both, version)
@@ -172,7 +176,7 @@ def limits(peer: Peer) -> None:
                 fetch_topic(topic, version, part(1)), min_bytes=min_bytes, max_wait_ms=100
             )
             peer.probe(f"{v}min bytes {min_bytes} of nothing", request, version)
-        request = fetch(fetch_topic(topic, version, part(1)), min_bytes=1, max_wait_ms=-1)
+        request = fetch(fetch_topic(topic, version, part(1)), max_wait_ms=-1)
         peer.probe(f"{v}wait -1", request, version)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.scenarios.fetch import fetch, fetch_topic, part
+from kbroker.compat.differential.scenarios.fetch import IDLE_MS, WAIT_MS, fetch, fetch_topic, part
 from kbroker.compat.differential.scenarios.topics import create, new
 from kbroker.compat.differential.topic_requests import (
     NAMES_LAST,
@@ -44,9 +44,12 @@ class Session:
         self.epoch = 0
         self.id = self.go(step, *topics).session_id
 
-    def go(self, step: str, *topics: FetchTopic, forget: Topic | None = None) -> FetchResponse:
-        """Send the session's next fetch."""
-        request = fetch(*topics, session=self.id, epoch=self.epoch)
+    def go(
+        self, step: str, *topics: FetchTopic, forget: Topic | None = None, idle: bool = False
+    ) -> FetchResponse:
+        """Send the session's next fetch. It is `idle` if there are no records to get."""
+        wait_ms = IDLE_MS if idle else WAIT_MS
+        request = fetch(*topics, session=self.id, epoch=self.epoch, max_wait_ms=wait_ms)
         if forget is not None:
             by_name = self.version <= NAMES_LAST
             request.forgotten_topics_data = [
@@ -73,23 +76,23 @@ def used(peer: Peer) -> None:
         first = fetch_topic(one, version, part(0), part(1))
         session = Session(peer, version, "made", first)
         session.go("the same again")
-        session.go("moved on", session.topic(one, part(0, 2)))
-        session.go("nothing new")
+        session.go("moved on", session.topic(one, part(0, 2)), idle=True)
+        session.go("nothing new", idle=True)
         fill(peer, one, batch(peer, b"c"), partition=1)
         session.go("new in another partition")
         session.go("still there")
-        session.go("moved on there", session.topic(one, part(1, 1)))
-        session.go("another topic", session.topic(two, part(0)))
+        session.go("moved on there", session.topic(one, part(1, 1)), idle=True)
+        session.go("another topic", session.topic(two, part(0)), idle=True)
         fill(peer, two, batch(peer, b"d"))
         session.go("new in it")
-        session.go("forgotten", forget=two)
-        session.go("without it")
-        session.go("forgotten again", forget=two)
-        session.go("forgotten and asked for", session.topic(two, part(0)), forget=two)
-        session.go("then")
+        session.go("forgotten", forget=two, idle=True)
+        session.go("without it", idle=True)
+        session.go("forgotten again", forget=two, idle=True)
+        session.go("forgotten and asked for", session.topic(two, part(0)), forget=two, idle=True)
+        session.go("then", idle=True)
         session.go("out of range", session.topic(one, part(0, 99)))
         session.go("still out of range")
-        session.go("in range", session.topic(one, part(0, 2)))
+        session.go("in range", session.topic(one, part(0, 2)), idle=True)
         session.go("missing partition", session.topic(one, part(7)))
         session.go("still missing")
         missing = Topic(peer.name("missing"), NO_SUCH_ID, 1)
@@ -137,7 +140,7 @@ def topics_come_and_go(peer: Peer) -> None:
         topic = make_topic(peer, f"again-{version}")
         fill(peer, topic, batch(peer, b"old", b"old"))
         session = Session(peer, version, "made", fetch_topic(topic, version, part(0, 2)))
-        session.go("nothing new")
+        session.go("nothing new", idle=True)
         delete(peer, topic)
         session.go("deleted")
         session.go("deleted, again")
@@ -147,7 +150,7 @@ def topics_come_and_go(peer: Peer) -> None:
         session.go("made again")
         session.go("made again, asked once more")
         session.go("the new one", session.topic(other, part(0)))
-        session.go("then", forget=topic if version > NAMES_LAST else None)
+        session.go("then", forget=topic if version > NAMES_LAST else None, idle=True)
         session.go("and then")
         fill(peer, other, batch(peer, b"new"))
         session.go("something in it")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat.differential.config_requests import Applied
 from kbroker.compat.differential.group_requests import (
     Member,
+    assignment,
     await_coordinator,
     commit,
     join,
@@ -37,16 +38,15 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
     from kbroker.compat.differential.topic_requests import Topic
 
-MARKS = [Needs.ONE_BROKER]
 ASSIGNORS = ("range", "roundrobin", "sticky", "cooperative-sticky", "stream")
 
 
 def _used(peer: Peer, label: str, *topics: Topic) -> Member:
     """Form a group whose only member commits for partition 0 of each topic."""
-    one = Member(peer, peer.name(label), label)
+    one = Member(peer, peer.coordinated(label), label)
     await_coordinator(peer, one.group)
     one.join()
-    one.sync({one.id: b""})
+    one.sync({one.id: assignment()})
     offsets = [(topic.name, topic.id, {0: 1}) for topic in topics]
     peer.quietly(commit(one.group, offsets, by=one), 8, OffsetCommitResponse)
     return one
@@ -99,7 +99,7 @@ def refused_commits(peer: Peer) -> None:
     await_transactions(peer)
     topic, producer = make_topic(peer, "one"), Producer.new(peer, "producer")
     for version in peer.shared(TxnOffsetCommitRequest, 3, 4):
-        unverified, stray = peer.name(f"unverified-{version}"), peer.name(f"stray-{version}")
+        unverified, stray = (peer.coordinated(f"{n}-{version}") for n in ("unverified", "stray"))
         await_coordinator(peer, unverified, stray)
         outsider = Producer.new(peer, f"outsider-{version}")
         request = commit_request(outsider, unverified, topic, {0: 1})
@@ -112,7 +112,7 @@ def refused_commits(peer: Peer) -> None:
     producer.end("aborted", 3, committed=False)
     # Releases without version 1 show such a group only after an unrelated write.
     for version in peer.shared(OffsetCommitRequest, 1, 1):
-        group = peer.name("too-long")
+        group = peer.coordinated("too-long")
         await_coordinator(peer, group)
         too_long = commit(group, [(topic.name, topic.id, {0: 1})], metadata="x" * 4097)
         peer.probe("too long metadata", too_long, version)
@@ -123,7 +123,7 @@ def refused_commits(peer: Peer) -> None:
 def leaving_together(peer: Peer) -> None:
     """Remove both members of a rebalancing group, and a pending member of a stable one."""
     for label, order in (("waiting-first", -1), ("waiting-last", 1)):
-        group = peer.name(label)
+        group = peer.coordinated(label)
         await_coordinator(peer, group)
         one, two = Member(peer, group, f"{label} one"), Member(peer, group, f"{label} two")
         preparing(peer, one, two)
@@ -143,7 +143,7 @@ def tied_votes(peer: Peer) -> None:
     for number, first in enumerate(ASSIGNORS):
         for second in ASSIGNORS[:number]:
             label = f"{first}-{second}"
-            group = peer.name(label)
+            group = peer.coordinated(label)
             await_coordinator(peer, group)
             one, two = (
                 Member(peer, group, f"{label} {names[0]}", protocols=dict.fromkeys(names, topics))

@@ -6,11 +6,13 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.group_requests import (
     Member,
+    assignment,
     await_coordinator,
     commit,
     probe_commit,
     subscription,
 )
+from kbroker.compat.differential.normal import without_prefix
 from kbroker.compat.differential.peer import SILENCE_S
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.groups import describe
@@ -34,8 +36,6 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.compat.differential.peer import Peer
-
-MARKS = [Needs.ONE_BROKER]
 
 
 def fetch(
@@ -71,11 +71,11 @@ def committed(peer: Peer) -> None:
     """Commit and fetch offsets with and without members, at every version."""
     topic = make_topic(peer, "committed", 3)
     missing = Topic(peer.name("missing"), NO_SUCH_ID, 1)
-    group = peer.name("committed")
+    group = peer.coordinated("committed")
     await_coordinator(peer, group)
     one = Member(peer, group, "one")
     one.join()
-    one.sync({one.id: b""})
+    one.sync({one.id: assignment()})
     here = [(topic.name, topic.id, {0: 5})]
     for version in peer.shared(OffsetCommitRequest):
         v = f"v{version} "
@@ -89,7 +89,7 @@ def committed(peer: Peer) -> None:
             ("no member", commit(group, here)),
             ("wrong member", commit(group, here, member_id="nobody", generation=1)),
             ("no topics", commit(group, [], by=one)),
-            ("a generation, no group", commit(peer.name("none"), here, generation=1)),
+            ("a generation, no group", commit(peer.coordinated("none"), here, generation=1)),
             (
                 "mixed",
                 commit(
@@ -115,17 +115,17 @@ def committed(peer: Peer) -> None:
         peer.probe(v + "some", fetch(version, group, asked), version)
         peer.probe(v + "none", fetch(version, group, []), version)
         peer.probe(v + "twice", fetch(version, group, [(topic, [0, 0]), (topic, [0])]), version)
-        peer.probe(v + "missing group", fetch(version, peer.name("none"), asked), version)
+        peer.probe(v + "missing group", fetch(version, peer.coordinated("none"), asked), version)
         if version >= 2:
             peer.probe(v + "all", fetch(version, group, None), version)
-            peer.probe(v + "all of none", fetch(version, peer.name("none"), None), version)
+            peer.probe(v + "all of none", fetch(version, peer.coordinated("none"), None), version)
         if version >= 7:
             stable = fetch(version, group, asked)
             stable.require_stable = True
             peer.probe(v + "stable", stable, version)
         if version >= 8:
             several = OffsetFetchRequest(
-                groups=[fetch_group(g, None) for g in (group, peer.name("none"), group)]
+                groups=[fetch_group(g, None) for g in (group, peer.coordinated("none"), group)]
             )
             peer.probe(v + "several groups", several, version)
             peer.probe(v + "no groups", OffsetFetchRequest(), version, timeout_s=SILENCE_S)
@@ -145,13 +145,13 @@ def removed(peer: Peer) -> None:
     version = 9
     for delete_version in peer.shared(DeleteGroupsRequest):
         v = f"v{delete_version} "
-        group, alone = peer.name(f"with-{delete_version}"), peer.name(f"alone-{delete_version}")
+        group, alone = (peer.coordinated(f"{one}-{delete_version}") for one in ("with", "alone"))
         await_coordinator(peer, group, alone)
         offsets = [(topic.name, topic.id, {0: 1, 1: 2})]
         probe_commit(peer, v + "committed alone", commit(alone, offsets), version)
         one = Member(peer, group, f"one-{delete_version}", protocols={"range": subscription()})
         one.join()
-        one.sync({one.id: b""})
+        one.sync({one.id: assignment()})
         probe_commit(peer, v + "committed by a member", commit(group, offsets, by=one), version)
         for step, name, wanted in (
             ("one", alone, {topic.name: [0]}),
@@ -159,7 +159,7 @@ def removed(peer: Peer) -> None:
             ("missing topic", alone, {peer.name("missing"): [0]}),
             ("none", alone, {}),
             ("with members", group, {topic.name: [0]}),
-            ("missing group", peer.name("none"), {topic.name: [0]}),
+            ("missing group", peer.coordinated("none"), {topic.name: [0]}),
         ):
             forgetting = request_for.delete_offsets(name, wanted)
             peer.probe(f"{v}offsets: {step}", forgetting, peer.last(OffsetDeleteRequest))
@@ -167,8 +167,8 @@ def removed(peer: Peer) -> None:
         peer.probe(v + "left with members", fetch(version, group, None), version)
         for step, names in (
             ("with members", [group]),
-            ("missing", [peer.name("none")]),
-            ("one, again, and a missing one", [alone, alone, peer.name("none")]),
+            ("missing", [peer.coordinated("none")]),
+            ("one, again, and a missing one", [alone, alone, peer.coordinated("none")]),
             ("gone", [alone]),
             ("none", []),
         ):
@@ -185,12 +185,12 @@ def removed(peer: Peer) -> None:
 def listed(peer: Peer) -> None:
     """List groups, and compare only the scenario's own."""
     topic = make_topic(peer, "listed")
-    empty, stable = peer.name("empty"), peer.name("stable")
+    empty, stable = peer.coordinated("empty"), peer.coordinated("stable")
     await_coordinator(peer, empty, stable)
     peer.probe("committed", commit(empty, [(topic.name, topic.id, {0: 1})]), 9)
     one = Member(peer, stable, "one")
     one.join()
-    one.sync({one.id: b""})
+    one.sync({one.id: assignment()})
     for version in peer.shared(ListGroupsRequest):
         filters: list[tuple[list[str], list[str]]] = [([], [])]
         if version >= 4:
@@ -203,9 +203,9 @@ def listed(peer: Peer) -> None:
             request = ListGroupsRequest(states_filter=states, types_filter=types)
             answer = peer.quietly(request, version, ListGroupsResponse)
             own = [
-                [g.group_id, g.protocol_type, g.group_state, g.group_type]
+                [name, g.protocol_type, g.group_state, g.group_type]
                 for g in answer.groups
-                if g.group_id.startswith(peer.prefix)
+                if (name := without_prefix(g.group_id, peer.prefix)) != g.group_id
             ]
             peer.note(f"v{version} {states} {types}", [answer.error_code, sorted(own)])
 
@@ -215,7 +215,7 @@ def listed(peer: Peer) -> None:
     OffsetFetchRequest,
     DeleteGroupsRequest,
     in_turn=True,
-    marks=[Needs.DISPOSABLE],
+    marks=[Needs.DISPOSABLE, Needs.ONE_BROKER],
 )
 def unnamed(peer: Peer) -> None:
     """Use the group with the empty id. A broker has only one, so the sides take turns."""

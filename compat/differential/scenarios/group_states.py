@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.group_requests import (
     Member,
+    assignment,
     await_coordinator,
     commit,
     heartbeat,
@@ -20,7 +21,6 @@ from kbroker.compat.differential.group_requests import (
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import make_topic
 from kbroker.compat.kit import request_for
-from kbroker.compat.marks import Needs
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
@@ -46,7 +46,6 @@ if TYPE_CHECKING:
 
     Into = Callable[[Peer, Member, Member], None]
 
-MARKS = [Needs.ONE_BROKER]
 NEEDED = (
     JoinGroupRequest,
     SyncGroupRequest,
@@ -73,7 +72,7 @@ def empty(peer: Peer, one: Member, two: Member) -> None:
 def preparing(peer: Peer, one: Member, two: Member) -> None:
     """Let a second member join, and keep the first from rejoining."""
     one.join()
-    one.sync({one.id: b"all"})
+    one.sync({one.id: assignment(b"all")})
     two.start_join()
     one.await_rebalance()
 
@@ -81,7 +80,7 @@ def preparing(peer: Peer, one: Member, two: Member) -> None:
 def completing(peer: Peer, one: Member, two: Member) -> None:
     """Let both members join, without the leader's SyncGroup."""
     one.join()
-    one.sync({one.id: b"all"})
+    one.sync({one.id: assignment(b"all")})
     second = two.start_join()
     one.await_rebalance()
     one.joined(one.start_join("joins with two"))
@@ -91,7 +90,7 @@ def completing(peer: Peer, one: Member, two: Member) -> None:
 def stable(peer: Peer, one: Member, two: Member) -> None:
     completing(peer, one, two)
     waits = two.start_sync()
-    one.sync({one.id: b"first", two.id: b"second"}, "syncs #with-two")
+    one.sync({one.id: assignment(b"first"), two.id: assignment(b"second")}, "syncs #with-two")
     waits.outcome()
 
 
@@ -105,7 +104,7 @@ STATES: dict[str, Into] = {
 
 
 def _in(peer: Peer, name: str, state: str) -> tuple[Member, Member]:
-    group = peer.name(name)
+    group = peer.coordinated(name)
     await_coordinator(peer, group)
     one, two = Member(peer, group, f"{name} one"), Member(peer, group, f"{name} two")
     STATES[state](peer, one, two)

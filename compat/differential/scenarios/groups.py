@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat.differential.group_requests import (
     CONSUMER,
     Member,
+    assignment,
     await_coordinator,
     await_group,
     heartbeat,
@@ -29,7 +30,6 @@ from kbroker.wire.messages.sync_group import SyncGroupRequest
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Needs.ONE_BROKER]
 # Subscriptions of the consumer protocol: a version, topics, user data.
 UNREADABLE = {
     "empty": b"",
@@ -51,8 +51,8 @@ def describe(peer: Peer, step: str, *groups: str, version: int | None = None) ->
 
 @scenario(FindCoordinatorRequest)
 def coordinators(peer: Peer) -> None:
-    group = peer.name("g")
-    await_coordinator(peer, group, peer.name("h"))
+    group = peer.coordinated("g")
+    await_coordinator(peer, group, peer.coordinated("h"))
     # The first lookup of a transaction coordinator makes Apache Kafka create its topic.
     peer.until(
         FindCoordinatorRequest(coordinator_keys=[group], key_type=1),
@@ -71,8 +71,10 @@ def coordinators(peer: Peer) -> None:
                     else FindCoordinatorRequest(coordinator_keys=[key], key_type=kind)
                 )
                 peer.probe(f"v{version} type {kind} {key[-8:]!r}", request, version)
+                if key != group or kind:
+                    peer.mark(Sees.OTHER_BROKERS)
         if version >= 4:
-            keys = [group, peer.name("h"), group]
+            keys = [group, peer.coordinated("h"), group]
             request = FindCoordinatorRequest(coordinator_keys=keys)
             peer.probe(f"v{version} several", request, version)
             peer.probe(f"v{version} none", FindCoordinatorRequest(), version)
@@ -80,7 +82,7 @@ def coordinators(peer: Peer) -> None:
 
 @scenario(JoinGroupRequest)
 def refused_joins(peer: Peer) -> None:
-    group = peer.name("refused")
+    group = peer.coordinated("refused")
     await_coordinator(peer, group)
     for version in peer.shared(JoinGroupRequest):
         for step, request in (
@@ -102,7 +104,7 @@ def refused_joins(peer: Peer) -> None:
 def lone_members(peer: Peer) -> None:
     """Run a single member from joining to leaving, at every version."""
     for version in peer.shared(JoinGroupRequest):
-        group = peer.name(f"lone-{version}")
+        group = peer.coordinated(f"lone-{version}")
         await_coordinator(peer, group)
         one = Member(peer, group, f"v{version}", version=version)
         one.join()
@@ -117,30 +119,30 @@ def lone_members(peer: Peer) -> None:
             ("wrong generation", sync(group, one.id, 99)),
             ("wrong member", sync(group, "nobody", 1)),
             ("no group", sync("", one.id, 1)),
-            ("missing group", sync(peer.name("missing"), one.id, 1)),
+            ("missing group", sync(peer.coordinated("missing"), one.id, 1)),
             ("another type", sync(group, one.id, 1, protocol_type="connect")),
             ("another protocol", sync(group, one.id, 1, protocol="roundrobin")),
         ):
             peer.probe(f"{v}sync: {step}", request, sync_version)
         one.beat("beats before its sync")
-        one.sync({one.id: b"mine", "nobody": b"not mine"})
-        one.sync({one.id: b"other"}, "syncs again")
+        one.sync({one.id: assignment(b"mine"), "nobody": assignment(b"not mine")})
+        one.sync({one.id: assignment(b"other")}, "syncs again")
         for step, beat in (
             ("right", heartbeat(group, one.id, one.generation)),
             ("wrong generation", heartbeat(group, one.id, 7)),
             ("no generation", heartbeat(group, one.id, -1)),
             ("wrong member", heartbeat(group, "nobody", 1)),
             ("no member", heartbeat(group, "", 1)),
-            ("missing group", heartbeat(peer.name("missing"), one.id, 1)),
+            ("missing group", heartbeat(peer.coordinated("missing"), one.id, 1)),
             ("no group", heartbeat("", one.id, 1)),
         ):
             peer.probe(f"{v}beat: {step}", beat, beat_version)
         describe(peer, v + "stable", group, version=described_version)
         one.join("joins again")
-        one.sync({one.id: b"second"}, "syncs again after it")
+        one.sync({one.id: assignment(b"second")}, "syncs again after it")
         for step, gone in (
             ("wrong member", leave(group, leave_version, ("nobody", None))),
-            ("missing group", leave(peer.name("missing"), leave_version, (one.id, None))),
+            ("missing group", leave(peer.coordinated("missing"), leave_version, (one.id, None))),
             ("no group", leave("", leave_version, (one.id, None))),
         ):
             peer.probe(f"{v}leave: {step}", gone, leave_version)
@@ -155,10 +157,11 @@ def lone_members(peer: Peer) -> None:
         one.beat("beats after it left")
         peer.probe(v + "sync: empty", sync(group, one.id, one.generation), sync_version)
         peer.probe(v + "join: gone", join(group, one.id), version)
-    describe(peer, "missing", peer.name("missing"))
+    describe(peer, "missing", peer.coordinated("missing"))
     version = peer.last(DescribeGroupsRequest)
     with_operations = DescribeGroupsRequest(
-        groups=[peer.name("lone-0"), peer.name("missing")], include_authorized_operations=True
+        groups=[peer.coordinated("lone-0"), peer.coordinated("missing")],
+        include_authorized_operations=True,
     )
     peer.probe("described with operations", with_operations, version)
 
@@ -169,13 +172,13 @@ def rebalances(peer: Peer) -> None:
 
     The leader's last join waits for the other until the rebalance timeout is over.
     """
-    group = peer.name("rebalances")
+    group = peer.coordinated("rebalances")
     await_coordinator(peer, group)
     one, two, three = (
         Member(peer, group, name, rebalance_ms=8_000) for name in ("one", "two", "three")
     )
     one.join()
-    one.sync({one.id: b"all"})
+    one.sync({one.id: assignment(b"all")})
 
     second = two.start_join()
     one.await_rebalance()
@@ -186,7 +189,7 @@ def rebalances(peer: Peer) -> None:
     describe(peer, "both joined", group)
     two.beat("beats before the assignment")
     waits = two.start_sync()
-    one.sync({one.id: b"first", two.id: b"second"}, "syncs #with-two")
+    one.sync({one.id: assignment(b"first"), two.id: assignment(b"second")}, "syncs #with-two")
     waits.outcome()
     describe(peer, "both synced", group)
     two.join("joins as it was")
@@ -202,7 +205,10 @@ def rebalances(peer: Peer) -> None:
     for member, pending in ((one, first), (two, second), (three, third)):
         member.joined(pending)
     waits, also_waits = two.start_sync(step="syncs #with-three"), three.start_sync()
-    one.sync({one.id: b"1", two.id: b"2", three.id: b""}, "syncs #with-three")
+    one.sync(
+        {one.id: assignment(b"1"), two.id: assignment(b"2"), three.id: assignment()},
+        "syncs #with-three",
+    )
     waits.outcome()
     also_waits.outcome()
 
@@ -213,7 +219,7 @@ def rebalances(peer: Peer) -> None:
     one.joined(first)
     two.joined(second)
     waits = two.start_sync(step="syncs #without-three")
-    one.sync({two.id: b"nothing for one"}, "syncs #without-three")
+    one.sync({two.id: assignment(b"nothing for one")}, "syncs #without-three")
     waits.outcome()
     one.join("the leader joins as it was")
     two.beat("beats while the leader joins")
@@ -225,7 +231,7 @@ def rebalances(peer: Peer) -> None:
 def unreadable(peer: Peer) -> None:
     """Join with unreadable subscriptions. Apache Kafka 4.3 never responds to the last one."""
     for step, metadata in UNREADABLE.items():
-        group = peer.name(step.replace(" ", "-"))
+        group = peer.coordinated(step.replace(" ", "-"))
         await_coordinator(peer, group)
         join_at_last(peer, step, join(group, protocols={"range": metadata}))
 
@@ -240,32 +246,33 @@ def join_at_last(peer: Peer, step: str, request: JoinGroupRequest) -> None:
 @scenario(JoinGroupRequest, SyncGroupRequest)
 def protocols(peer: Peer) -> None:
     """Compare the protocol that a group selects, and the members that it refuses."""
-    group = peer.name("protocols")
+    group = peer.coordinated("protocols")
     await_coordinator(peer, group)
     both = {"range": subscription("t"), "roundrobin": subscription("t", "u")}
     one = Member(peer, group, "one", protocols=both)
     one.join()
-    one.sync({one.id: b"1"})
+    one.sync({one.id: assignment(b"1")})
     version = peer.last(JoinGroupRequest)
     for step, request in (
         ("another type", join(group, protocol_type="connect")),
-        ("another protocol", join(group, protocols={"sticky": b""})),
+        ("another protocol", join(group, protocols={"sticky": subscription("t")})),
         ("no type", join(group, protocol_type="")),
         ("no protocols", join(group, protocols={})),
     ):
         peer.probe(step, request, version)
-    two = Member(peer, group, "two", protocols={"roundrobin": b"2", "sticky": b"3"})
+    others = {"roundrobin": subscription("u"), "sticky": subscription("v")}
+    two = Member(peer, group, "two", protocols=others)
     second = two.start_join()
     one.await_rebalance()
     one.beat()
     one.joined(one.start_join("joins with two"))
     two.joined(second)
     waits = two.start_sync()
-    one.sync({one.id: b"1", two.id: b"2"}, "syncs #with-two")
+    one.sync({one.id: assignment(b"1"), two.id: assignment(b"2")}, "syncs #with-two")
     waits.outcome()
     describe(peer, "one protocol", group)
 
-    connect = peer.name("connect")
+    connect = peer.coordinated("connect")
     await_coordinator(peer, connect)
     request = join(connect, protocols={"eager": b"m"}, protocol_type="connect")
     answer = peer.ask("connect", request, 3, JoinGroupResponse)
@@ -278,7 +285,7 @@ def protocols(peer: Peer) -> None:
 @scenario(JoinGroupRequest, SyncGroupRequest, HeartbeatRequest, marks=[Sees.GROUP_LIMITS])
 def sessions(peer: Peer) -> None:
     """Let sessions expire, including that of a pending member that never rejoins."""
-    group, pending_group = peer.name("sessions"), peer.name("pending")
+    group, pending_group = peer.coordinated("sessions"), peer.coordinated("pending")
     await_coordinator(peer, group, pending_group)
     version = peer.last(JoinGroupRequest)
     given = peer.ask("an id", join(pending_group), version, JoinGroupResponse)
@@ -298,7 +305,7 @@ def sessions(peer: Peer) -> None:
     one = Member(peer, group, "one", session_ms=6000)
     two = Member(peer, group, "two", session_ms=6000)
     one.join()
-    one.sync({one.id: b"1"})
+    one.sync({one.id: assignment(b"1")})
     second = two.start_join()
     one.await_rebalance()
     one.joined(one.start_join("joins with two"))

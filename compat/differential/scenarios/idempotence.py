@@ -57,10 +57,7 @@ def ids(peer: Peer) -> None:
             )
             peer.probe(f"v{version} timeout {timeout_ms}", request, version)
         first = peer.ask(
-            f"v{version} fresh",
-            InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=1),
-            version,
-            InitProducerIdResponse,
+            f"v{version} fresh", ProducerState().init_request(), version, InitProducerIdResponse
         )
         for label, producer_id, epoch in (
             ("mine", first.producer_id, 0),
@@ -71,12 +68,8 @@ def ids(peer: Peer) -> None:
             ("wrong epoch", first.producer_id, -5),
         ):
             if version >= 3:
-                request = InitProducerIdRequest(
-                    transactional_id=None,
-                    transaction_timeout_ms=1,
-                    producer_id=producer_id,
-                    producer_epoch=epoch,
-                )
+                request = ProducerState().init_request()
+                request.producer_id, request.producer_epoch = producer_id, epoch
                 peer.probe(f"v{version} {label}", request, version)
                 peer.mark(Unsent.NO_TRANSACTION)
         request = InitProducerIdRequest(transactional_id="", transaction_timeout_ms=60_000)

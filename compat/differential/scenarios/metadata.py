@@ -5,7 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.topic_requests import NO_SUCH_ID, make_topic, usable
+from kbroker.compat.differential.topic_requests import (
+    NO_SUCH_ID,
+    make_topic,
+    probe_new_topic,
+    usable,
+)
 from kbroker.compat.kit import request_for
 from kbroker.compat.marks import Harmless, Needs, Sees, Unsent
 from kbroker.wire.messages.describe_topic_partitions import (
@@ -67,11 +72,11 @@ def auto_created(peer: Peer) -> None:
     """Request unknown topics with auto-creation. Apache Kafka first reports them as unknown."""
     for version in peer.shared(MetadataRequest):
         name = peer.name(f"auto-{version}")
-        peer.probe(f"v{version} asked", named([name], allow_auto_topic_creation=True), version)
+        request = named([name], allow_auto_topic_creation=True)
+        probe_new_topic(peer, f"v{version} asked", request, version)
         peer.mark(Harmless.CREATED_AT_ONCE)
         usable(peer, name, 1)
-        again = named([name], allow_auto_topic_creation=True)
-        peer.probe(f"v{version} asked again", again, version)
+        probe_new_topic(peer, f"v{version} asked again", request, version)
         for wrong in ("", "a b", "x" * 250):
             request = named([wrong], allow_auto_topic_creation=True)
             peer.probe(f"v{version} {wrong[:5]!r}", request, version)

@@ -39,7 +39,6 @@ def offsets(
         leader_epoch=epoch,
         replica_id=replica_id,
         isolation_level=isolation,
-        timeout_ms=5000,
     )
 
 
@@ -102,7 +101,7 @@ def listed(peer: Peer) -> None:
         twice = offsets(topic.name, -1)
         twice.topics[0].partitions += offsets(topic.name, -2).topics[0].partitions
         peer.probe(f"{v}a partition twice", twice, version)
-        peer.probe(f"{v}none", ListOffsetsRequest(replica_id=-1), version)
+        peer.probe(f"{v}none", ListOffsetsRequest(replica_id=-1, timeout_ms=10_000), version)
     for version in peer.shared(ListOffsetsRequest, last=0):
         segments(peer, version)
 

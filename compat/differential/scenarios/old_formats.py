@@ -215,9 +215,7 @@ def sizes(peer: Peer) -> None:
             peer.probe(f"v{version} two of {size} bytes", fetch(both), version)
             both = fetch_topic(topic, version, part(1), part(0))
             peer.probe(f"v{version} {size} bytes in all", fetch(both, max_bytes=size), version)
-        poll = fetch(
-            fetch_topic(topic, version, part(1, 2 + version)), min_bytes=1, max_wait_ms=8000
-        )
+        poll = fetch(fetch_topic(topic, version, part(1, 2 + version)), max_wait_ms=8000)
         pending = peer.send(f"v{version} long poll", poll, version, connection="poll")
         fill(peer, topic, shrinking, partition=1)
         pending.outcome()

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.peer import SILENCE_S, TIMEOUT_S
 from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.fetch import fetch, fetch_topic, part
 from kbroker.compat.differential.topic_requests import (
     EARLIEST,
     LATEST,
@@ -73,15 +74,9 @@ def ends(peer: Peer, step: str, topic: Topic, partition: int = 0) -> None:
 
 def read_back(peer: Peer, step: str, topic: Topic, partition: int = 0) -> None:
     """Record everything that a partition holds."""
-    request = request_for.fetch(
-        topic.name,
-        0,
-        partition=partition,
-        topic_id=topic.id,
-        partition_max_bytes=1 << 22,
-        max_bytes=1 << 22,
-    )
-    peer.probe(f"{step}: read back", request, peer.last(FetchRequest))
+    version = peer.last(FetchRequest)
+    request = fetch(fetch_topic(topic, version, part(partition, max_bytes=1 << 22)))
+    peer.probe(f"{step}: read back", request, version)
 
 
 @scenario(ProduceRequest)
@@ -320,3 +315,14 @@ def limits(peer: Peer) -> None:
     read_back(peer, "compacted", compact)
     read_back(peer, "stamped", stamped)
     read_back(peer, "strict", strict)
+
+
+@scenario(ProduceRequest)
+def earliest_times(peer: Peer) -> None:
+    """Produce the smallest timestamps, which applications set for records that have no time."""
+    topic, version = make_topic(peer, "earliest", 2, retention_ms="-1"), peer.last(ProduceRequest)
+    for stamp in (0, 1):
+        records = batch(peer, b"a", timestamps=[stamp])
+        request = produce_request(topic, records, version=version, partition=stamp)
+        peer.probe(f"timestamp {stamp}", request, version)
+        read_back(peer, f"timestamp {stamp}", topic, stamp)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.group_requests import (
     Member,
+    assignment,
     await_coordinator,
     commit,
     heartbeat,
@@ -15,7 +16,6 @@ from kbroker.compat.differential.group_requests import (
 )
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.groups import describe
-from kbroker.compat.marks import Needs
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
 from kbroker.wire.messages.join_group import JoinGroupRequest
 from kbroker.wire.messages.leave_group import LeaveGroupRequest
@@ -25,8 +25,6 @@ from kbroker.wire.messages.sync_group import SyncGroupRequest
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Needs.ONE_BROKER]
-
 
 def formed(peer: Peer, group: str) -> tuple[Member, Member]:
     """Form a stable group of two static members, the first of which is the leader."""
@@ -34,13 +32,13 @@ def formed(peer: Peer, group: str) -> tuple[Member, Member]:
     one = Member(peer, group, "one", instance="first")
     two = Member(peer, group, "two", instance="second")
     one.join()
-    one.sync({one.id: b"all"})
+    one.sync({one.id: assignment(b"all")})
     second = two.start_join()
     one.await_rebalance()
     one.joined(one.start_join("joins with two"))
     two.joined(second)
     waits = two.start_sync()
-    one.sync({one.id: b"1", two.id: b"2"}, "syncs #with-two")
+    one.sync({one.id: assignment(b"1"), two.id: assignment(b"2")}, "syncs #with-two")
     waits.outcome()
     return one, two
 
@@ -48,7 +46,7 @@ def formed(peer: Peer, group: str) -> tuple[Member, Member]:
 @scenario(JoinGroupRequest, SyncGroupRequest, HeartbeatRequest, LeaveGroupRequest)
 def followers(peer: Peer) -> None:
     """Restart a follower: it keeps the generation, gets a new member id, and fences the old."""
-    group = peer.name("followers")
+    group = peer.coordinated("followers")
     _, two = formed(peer, group)
     describe(peer, "formed", group)
     old_id = two.id
@@ -90,7 +88,7 @@ def followers(peer: Peer) -> None:
 def leaders(peer: Peer) -> None:
     """Restart the leader, at the versions whose responses differ (KIP-814)."""
     for version in peer.spanning(JoinGroupRequest, 5, 8):
-        group = peer.name(f"leaders-{version}")
+        group = peer.coordinated(f"leaders-{version}")
         with peer.labelled(f"for-{version}"):
             one, _ = formed(peer, group)
         one.id = ""
@@ -103,7 +101,7 @@ def leaders(peer: Peer) -> None:
 @scenario(JoinGroupRequest, LeaveGroupRequest, OffsetCommitRequest)
 def removed(peer: Peer) -> None:
     """Remove static members by instance id, as an administrator does."""
-    group = peer.name("removed")
+    group = peer.coordinated("removed")
     formed(peer, group)
     version = peer.last(LeaveGroupRequest)
     request = leave(group, version, ("", "first"), ("", "first"), ("", "nobody"), ("x", "second"))

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.differential.consumer_members import Stage
-from kbroker.compat.differential.group_requests import commit, join, leave
+from kbroker.compat.differential.group_requests import await_group, commit, join, leave
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.group_offsets import fetch
 from kbroker.compat.differential.streams_members import ROLES, Application, Thread, task_ids
@@ -19,7 +19,7 @@ from kbroker.compat.differential.transactional_producer import (
     commit_request,
 )
 from kbroker.compat.kit import request_for
-from kbroker.compat.marks import Needs, Sees
+from kbroker.compat.marks import Sees
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
 from kbroker.wire.messages.streams_group_heartbeat import (
@@ -34,7 +34,7 @@ from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Needs.ONE_BROKER, Sees.STREAMS_GROUPS, Sees.TOPIC_DEFAULTS]
+MARKS = [Sees.STREAMS_GROUPS, Sees.TOPIC_DEFAULTS]
 APIS = (StreamsGroupHeartbeatRequest, StreamsGroupDescribeRequest)
 
 
@@ -110,6 +110,7 @@ def other_types(peer: Peer) -> None:
     one.leave()
     group.consumers.join("consumer of the empty group")
     peer.probe("classic join of the empty group", join(group.id), 3)
+    await_group(peer, group.id)
     group.join("late")
     group.look("classic")
     peer.probe("offsets are kept", fetch(8, group.id, None), 8)

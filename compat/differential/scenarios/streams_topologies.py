@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Needs.ONE_BROKER, Sees.STREAMS_GROUPS, Sees.TOPIC_DEFAULTS]
+MARKS = [Sees.STREAMS_GROUPS, Sees.TOPIC_DEFAULTS]
 COMPACTED = [KeyValue(key="cleanup.policy", value="compact")]
 
 
@@ -118,6 +118,7 @@ def failed_creation(peer: Peer) -> None:
         lambda response: "Creation failed" in str(response.status),
     )
     one.beat("is told why")
+    peer.mark(Sees.OTHER_BROKERS)
 
 
 @scenario(*APIS)

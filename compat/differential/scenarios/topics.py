@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.config_requests import node_id
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.topic_requests import NO_SUCH_ID, await_end, make_topic, usable
+from kbroker.compat.differential.topic_requests import (
+    NO_SUCH_ID,
+    await_end,
+    make_topic,
+    probe_new_topic,
+    usable,
+)
 from kbroker.compat.kit import request_for
 from kbroker.compat.marks import Needs, Rule, Sees
 from kbroker.wire.messages.create_partitions import (
@@ -122,7 +129,8 @@ def created(peer: Peer) -> None:
             (100_001, 1),
         ):
             dry = create(new(peer.name("counts"), partitions, replication), dry=True)
-            peer.probe(f"v{version} {partitions} x {replication}", dry, version)
+            probe = partial(probe_new_topic, peer) if partitions == -1 else peer.probe
+            probe(f"v{version} {partitions} x {replication}", dry, version)
             if replication > 1:
                 peer.mark(Sees.OTHER_BROKERS)
         for wrong in NAMES:

@@ -20,7 +20,8 @@ from kbroker.compat.differential.transactional_producer import (
     commit_request,
 )
 from kbroker.compat.kit.producers import BROKERS_ADD_VERSION
-from kbroker.compat.marks import Harmless, Needs, Newer, Sees, Unsent
+from kbroker.compat.marks import Harmless, Newer, Sees, Unsent
+from kbroker.compat.placing import TRANSACTION
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.describe_transactions import DescribeTransactionsRequest
@@ -41,7 +42,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Needs.ONE_BROKER, Sees.TRANSACTIONS]
+MARKS = [Sees.TRANSACTIONS]
 TRANSACTIONS_SINCE = 3  # of Produce
 ADDS_SINCE = 12  # of Produce
 ADDS_GROUP_SINCE = 5  # of TxnOffsetCommit
@@ -60,8 +61,8 @@ def producers(peer: Peer) -> None:
     await_transactions(peer)
     for version in peer.shared(InitProducerIdRequest):
         v = f"v{version} "
-        one = Producer(peer, peer.name(f"init-{version}"))
-        for timeout_ms in (0, -1, 900_001, 2**31 - 1, 900_000, 1):
+        one = Producer(peer, peer.coordinated(f"init-{version}", TRANSACTION))
+        for timeout_ms in (0, -1, 900_001, 2**31 - 1, 900_000):
             peer.probe(f"{v}timeout {timeout_ms}", one.init_request(timeout_ms), version)
         one.init()
         one.describe(v + "described")
@@ -77,6 +78,10 @@ def producers(peer: Peer) -> None:
                 peer.probe(v + step, one.init_request(producer=producer), version)
                 if producer[1] == 99:
                     peer.mark(Unsent.LATER_EPOCH)
+    for version in peer.shared(InitProducerIdRequest):
+        hasty = Producer(peer, peer.coordinated(f"hasty-{version}", TRANSACTION))
+        peer.probe(f"v{version} timeout 1", hasty.init_request(1), version)
+        peer.mark(Sees.OTHER_BROKERS)  # Kafka gives the replicas of its state no longer than that
 
 
 @scenario(*APIS, ProduceRequest)
@@ -87,7 +92,7 @@ def partitions(peer: Peer) -> None:
     for version in peer.shared(AddPartitionsToTxnRequest):
         v = f"v{version} "
         one = Producer.new(peer, f"adds-{version}")
-        stranger = Producer(peer, peer.name("stranger"), one.id, one.epoch)
+        stranger = Producer(peer, peer.coordinated("stranger", TRANSACTION), one.id, one.epoch)
         nameless = Producer(peer, "", one.id, one.epoch)
         other = Producer(peer, one.name, one.id + 1_000_000, one.epoch)
         here, missing = {topic.name: [0]}, {topic.name: [1, 9], peer.name("missing"): [0]}
@@ -171,7 +176,7 @@ def ends(peer: Peer) -> None:
             one.end(v + "again", version, committed=committed)
             one.id, one.epoch = before
             one.end(v + "otherwise", version, committed=not committed)
-        nobody = Producer(peer, peer.name("nobody"), 5, 0)
+        nobody = Producer(peer, peer.coordinated("nobody", TRANSACTION), 5, 0)
         peer.probe(f"v{version} nobody's", nobody.end_request(committed=True), version)
         nameless = Producer(peer, "", 5, 0)
         peer.probe(f"v{version} no name", nameless.end_request(committed=True), version)
@@ -185,7 +190,7 @@ def offsets(peer: Peer) -> None:
     missing = Topic(peer.name("missing"), NO_SUCH_ID, 1)
     for version in peer.shared(AddOffsetsToTxnRequest):
         one = Producer.new(peer, f"group-{version}")
-        group = peer.name(f"added-{version}")
+        group = peer.coordinated(f"added-{version}")
         await_coordinator(peer, group)
         for step, producer_id, epoch in (
             ("added", one.id, one.epoch),
@@ -198,7 +203,7 @@ def offsets(peer: Peer) -> None:
     for version in peer.shared(TxnOffsetCommitRequest):
         v = f"v{version} "
         one = Producer.new(peer, f"commits-{version}")
-        group = peer.name(f"committed-{version}")
+        group = peer.coordinated(f"committed-{version}")
         await_coordinator(peer, group)
         peer.probe(v + "not added", commit_request(one, group, topic, {0: 3}), version)
         peer.mark(Newer.VERIFICATION)
@@ -292,15 +297,9 @@ def listed(peer: Peer) -> None:
             ]
         if version >= 2:
             patterns = ("", ".*quiet", "quiet", "(", "a{2000}", r"\Q" + quiet.name + r"\E", None)
-            asked += [
-                (
-                    f"pattern {str(pattern).replace(peer.prefix, '@')}",
-                    {"transactional_id_pattern": pattern},
-                )
-                for pattern in patterns
-            ]
+            asked += [(f"pattern {one}", {"transactional_id_pattern": one}) for one in patterns]
         for step, filters in asked:
             request = ListTransactionsRequest(producer_id_filters=ids, **filters)  # type: ignore[arg-type]
             peer.probe(f"v{version} {step}", request, version)
-    missing = DescribeTransactionsRequest(transactional_ids=[busy.name, peer.name("missing"), ""])
+    missing = DescribeTransactionsRequest([busy.name, peer.coordinated("missing", TRANSACTION), ""])
     peer.probe("described: one, a missing one and no name", missing, 0)

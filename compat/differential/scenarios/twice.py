@@ -72,7 +72,7 @@ def streams_apis(peer: Peer) -> None:
 
 
 def everything_twice(peer: Peer, topic: Named, keys: tuple[ApiKey, ...] = BY_FIELD) -> None:
-    await_coordinator(peer, peer.name("none"))
+    await_coordinator(peer, peer.coordinated("none"))
     await_transactions(peer)
     for key in keys:
         api = API_TABLE[key].name

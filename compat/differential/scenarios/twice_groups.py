@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.group_requests import (
     Member,
+    assignment,
     await_coordinator,
     commit,
     join,
@@ -19,7 +20,7 @@ from kbroker.compat.differential.scenarios.group_offsets import fetch, fetch_gro
 from kbroker.compat.differential.scenarios.groups import describe, join_at_last
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
 from kbroker.compat.kit import request_for
-from kbroker.compat.marks import Needs, Unsent
+from kbroker.compat.marks import Needs, Sees, Unsent
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
@@ -35,14 +36,14 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
 LAST_WITHOUT_GROUPS = 7  # of OffsetFetch
-MARKS = [Unsent.TWICE, Needs.ONE_BROKER]
+MARKS = [Unsent.TWICE]
 
 
 @scenario(OffsetCommitRequest, OffsetFetchRequest)
 def commits(peer: Peer) -> None:
     topic, other = make_topic(peer, "committed", 3), make_topic(peer, "other", 2)
     missing = Topic(peer.name("missing"), NO_SUCH_ID, 1)
-    group = peer.name("commits")
+    group = peer.coordinated("commits")
     await_coordinator(peer, group)
     for version in peer.shared(OffsetCommitRequest):
         for step, asked in (
@@ -74,7 +75,7 @@ def commits(peer: Peer) -> None:
 def fetches(peer: Peer) -> None:
     topic, other = make_topic(peer, "fetched", 3), make_topic(peer, "other", 2)
     missing = Topic(peer.name("missing"), NO_SUCH_ID, 1)
-    groups = [peer.name("one"), peer.name("two")]
+    groups = [peer.coordinated("one"), peer.coordinated("two")]
     await_coordinator(peer, *groups)
     for number, group in enumerate(groups):
         offsets = [(topic.name, topic.id, {0: 5 + number, 1: 6}), (other.name, other.id, {0: 7})]
@@ -107,7 +108,7 @@ def fetches(peer: Peer) -> None:
 def forgotten(peer: Peer) -> None:
     topic, other = make_topic(peer, "forgotten", 3), make_topic(peer, "other", 2)
     missing = Topic(peer.name("missing"), NO_SUCH_ID, 1)
-    group = peer.name("forgotten")
+    group = peer.coordinated("forgotten")
     await_coordinator(peer, group)
     version = peer.last(OffsetDeleteRequest)
     for step, asked in (
@@ -137,7 +138,7 @@ def protocols(peer: Peer) -> None:
         ("the same", [("range", first), ("range", first)]),
         ("other metadata", [("range", first), ("range", second)]),
     ):
-        group = peer.name(step.replace(" ", "-"))
+        group = peer.coordinated(step.replace(" ", "-"))
         await_coordinator(peer, group)
         request = join(group)
         request.protocols = [JoinGroupRequestProtocol(name=n, metadata=m) for n, m in named]
@@ -154,7 +155,7 @@ def assignments(peer: Peer) -> None:
             ("around", [("m", b"first"), ("nobody", b"other"), ("m", b"last")]),
             ("nobody twice", [("nobody", b"1"), ("m", b"2"), ("nobody", b"3")]),
         ):
-            group = peer.name(f"assignments-{version}-{step.replace(' ', '-')}")
+            group = peer.coordinated(f"assignments-{version}-{step.replace(' ', '-')}")
             await_coordinator(peer, group)
             one = Member(peer, group, f"v{version} {step}")
             one.join()
@@ -174,12 +175,12 @@ def leaving(peer: Peer) -> None:
     """Leave with a duplicate member: by its id, by its instance id, and by both."""
     for version in peer.shared(LeaveGroupRequest, first=3):
         for number, step in enumerate(("id", "instance", "both", "id, then both", "around")):
-            group = peer.name(f"leaving-{version}-{number}")
+            group = peer.coordinated(f"leaving-{version}-{number}")
             await_coordinator(peer, group)
             instance = None if step in ("id", "around") else "inst"
             one = Member(peer, group, f"v{version} {step}", instance=instance)
             one.join()
-            one.sync({one.id: b""})
+            one.sync({one.id: assignment()})
             by_id, by_instance, by_both = (one.id, None), ("", "inst"), (one.id, "inst")
             members: dict[str, list[tuple[str, str | None]]] = {
                 "id": [by_id, by_id],
@@ -196,7 +197,7 @@ def leaving(peer: Peer) -> None:
 def groups(peer: Peer) -> None:
     """Describe, find, list and delete groups with duplicate entries."""
     topic = make_topic(peer, "groups")
-    one, two, missing = (peer.name(name) for name in ("one", "two", "missing"))
+    one, two, missing = (peer.coordinated(name) for name in ("one", "two", "missing"))
     await_coordinator(peer, one, two)
     member = Member(peer, two, "two")
     member.join()
@@ -223,6 +224,7 @@ def groups(peer: Peer) -> None:
         for names in ([one, one], [one, two, one], ["", one, ""]):
             request_keys = FindCoordinatorRequest(coordinator_keys=names)
             peer.probe(f"v{version} {len(names)} {names[0]}", request_keys, version)
+        peer.mark(Sees.OTHER_BROKERS)  # any broker may have the empty id
     own = ("groups", "group_id")
     for version in peer.shared(ListGroupsRequest, first=4):
         states = ListGroupsRequest(states_filter=["Empty", "empty", "Stable", "Empty"])

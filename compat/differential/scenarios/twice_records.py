@@ -190,7 +190,7 @@ def listed(peer: Peer) -> None:
             ("a bad time", [(topic, 0, -99), (topic, 0, LATEST)]),
             ("missing", [(missing, 0, LATEST), (topic, 9, LATEST)] * 2),
         ):
-            request = ListOffsetsRequest(replica_id=-1)
+            request = ListOffsetsRequest(replica_id=-1, timeout_ms=10_000)
             for one, index, time in asked:
                 request.topics += request_for.list_offset(one.name, time, partition=index).topics
             peer.probe(f"v{version} {step}", request, version)

@@ -15,6 +15,7 @@ from tests.bench.load import output_of
 from tests.interop.foreign import environments
 from tests.interop.foreign.environments import GO_MODULE, KAFKA_PYTHON_2_0, OLD_GO_MODULE
 from tests.interop.programs.libraries import confluent_command, platformatic_command
+from tests.kit.jars import client_libs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -36,10 +37,10 @@ class Client(NamedTuple):
 
 def _java(version=None):
     def build(sources, folder):
-        output_of("javac", "-cp", f"{apache.client_libs()}/*", "-d", folder, *sources)
+        output_of("javac", "-cp", f"{client_libs()}/*", "-d", folder, *sources)
 
     classes = environments.built("bench-producer-java", [PROGRAMS / "Produce.java"], build)
-    path = f"{classes}:{apache.client_libs(version)}/*"
+    path = f"{classes}:{client_libs(version)}/*"
     return ["java", *apache.SHORT_RUN, "-cp", path, "Produce"]
 
 

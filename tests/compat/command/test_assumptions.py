@@ -82,10 +82,10 @@ def test_a_refusal_is_excused_if_there_is_an_authorizer_or_a_login(monkeypatch):
     assert exemption(doubts(), STEP("SaslHandshake"), OFFSET).endswith("without a login")
 
 
-def test_a_misrouted_request_is_excused_only_in_a_cluster():
-    assert exemption(doubts(nodes=TWO_NODES), FETCH, got="NOT_COORDINATOR") == ONE_BROKER
-    assert exemption(doubts(nodes=TWO_NODES), FETCH, got="CORRUPT_MESSAGE") == ""
-    assert exemption(doubts(), FETCH, got="NOT_COORDINATOR") == ""
+@pytest.mark.parametrize("got", ["NOT_COORDINATOR", "NOT_LEADER_OR_FOLLOWER"])
+@pytest.mark.parametrize("name", [FETCH, TEST, "behaviour.leaders/test_a_produce_to_a_non_leader"])
+def test_a_cluster_does_not_excuse_a_broker_that_denies_its_role(name, got):
+    assert exemption(doubts(nodes=TWO_NODES), name, got=got) == ""
 
 
 def test_another_node_id_excuses_only_the_descriptions_of_a_broker():
@@ -213,10 +213,8 @@ def test_a_check_does_not_start_if_what_it_waits_for_is_turned_off(setting, name
 @pytest.mark.parametrize(
     "name",
     [
-        *("boundaries.there", "consumer_groups.states", "groups.sessions", "share_groups.members"),
-        *("static_members.leaders", "streams_groups.states", "transactions.records"),
-        *("twice.there", "twice_groups.commits", "frames.of_groups"),
-        *("deleted_topics.used", "metadata.auto_created", "topics.made_again"),
+        *("boundaries.there", "share_groups.members", "twice.there", "frames.of_groups"),
+        *("group_offsets.unnamed", "metadata.auto_created", "topics.made_again"),
         *("twice_admin.created", "twice_admin.more_partitions"),
         "behaviour.topics/test_create_partitions_grows_a_topic",
     ],

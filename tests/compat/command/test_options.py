@@ -260,10 +260,8 @@ def test_a_broker_is_not_blamed_for_its_settings(new_broker, tmp_path):
 
 def test_a_cluster_is_not_blamed_for_its_other_brokers(tmp_path):
     words = checks("fetch.waiting", "api_versions.destinations", "groups.protocols")
+    words += checks("transactions.markers", "topics.more_partitions")
     with cluster(nodes=2) as kafka:
-        outcomes = compat(tmp_path, kafka.bootstrap, *words).outcomes()
-    assert outcomes["fetch.waiting/Fetch/v18"] == EQUAL
-    assert {one for name, one in outcomes.items() if "/DescribeCluster" in name} == {EQUAL}
-    assert {one for name, one in outcomes.items() if name.startswith("groups.")} == {
-        ("not judged", "assumes a cluster of one broker")
-    }
+        for address in kafka.bootstrap.split(","):
+            outcomes = set(compat(tmp_path, address, *words).outcomes().values())
+            assert {one for one in outcomes if not one[1].startswith("needs ")} == {EQUAL}

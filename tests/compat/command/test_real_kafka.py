@@ -101,7 +101,7 @@ def test_a_cluster_of_three_nodes_is_not_blamed(tmp_path):
         ended = compat(tmp_path, cluster[0].bootstrap)
     assert_not_blamed(ended)
     assert_equal(ended, "behaviour.leaders/", "behaviour.compaction/", "a_fully_expired_log")
-    # A request to the wrong node would be excused with this reason.
+    assert_equal(ended, "group_states.in_stable/Heartbeat", "transactions.ends/")
     excused = {name for name, (_, reason) in ended.outcomes().items() if reason == ONE_BROKER}
     assert [name for name in excused if re.match(FOLLOWING, name)] == []
 

@@ -4,9 +4,10 @@ import io
 
 import pytest
 
-from kbroker.compat.kit.frames import body_position, next_frame, request_frame, sized
+from kbroker.compat.kit.frames import body_position, request_frame, sized
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.metadata import MetadataRequest
+from tests.kit.streams import next_frame
 
 
 class Trickle:

@@ -9,6 +9,7 @@ from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.producers import ProducerState, TransactionalState
 from kbroker.storage.record.batch import BatchHeader, records
 from kbroker.wire.messages.end_txn import EndTxnResponse
+from tests.kit.messages import set_configs
 
 ID = bytes(range(16))
 PRODUCER = TransactionalState("x", 7, 2)
@@ -40,7 +41,7 @@ def case(request, **expected):
         case(request_for.metadata("t"), name="t"),
         case(request_for.create_topic("t"), num_partitions=1, replication_factor=1, configs=[]),
         case(request_for.create_topic("t", 2, 3, configs={"a": "b"}), num_partitions=2, value="b"),
-        case(request_for.set_configs(2, "t", {"a": "b"}), resource_type=2, name="a", value="b"),
+        case(set_configs(2, "t", {"a": "b"}), resource_type=2, name="a", value="b"),
         case(request_for.reassign("t", {1: [2]}), name="t", partition_index=1, replicas=[2]),
         case(request_for.produce("t", b"r"), index=0, acks=-1, timeout_ms=10_000, records=b"r"),
         case(request_for.produce("t", None), topic_id=bytes(16)),

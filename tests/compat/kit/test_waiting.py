@@ -5,8 +5,9 @@ import asyncio
 import pytest
 
 from kbroker.compat.kit import waiting
-from kbroker.compat.kit.waiting import WaitTimeout, comes_to, read_until, until, until_async
+from kbroker.compat.kit.waiting import WaitTimeout, comes_to, read_until, until
 from tests.compat.command.scripted import Clock
+from tests.kit.trio_waiting import until_async
 
 
 def test_a_wait_returns_the_first_result_that_satisfies_it():

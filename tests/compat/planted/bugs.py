@@ -6,7 +6,8 @@ Tansu's are in the findings of its compat/ folder. kfake's are those of the vers
 
 from dataclasses import dataclass
 
-from kbroker.storage.record.batch import HEADER, BatchHeader
+from kbroker.compat.differential.scenarios.produce import with_field
+from kbroker.storage.record.batch import HEADER, PRODUCER_ID_AT, BatchHeader
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 
@@ -26,6 +27,7 @@ class Bug:
 def bug(apis, source, rank, title):
     def register(plant):
         BUGS[plant.__name__] = Bug(apis.split(), source, rank, title, plant)
+        return plant
 
     return register
 
@@ -267,3 +269,69 @@ def a_user_has_only_one_mechanism(call):
     yield
     for one in call.response.results:
         del one.credential_infos[1:]
+
+
+@bug("Fetch", "made up", CLIENTS, "max wait ms 0")
+def a_fetch_that_may_not_wait_returns_nothing(call):
+    yield
+    if call.request.max_wait_ms == 0:
+        call.response.responses = []
+
+
+@bug("Fetch", "made up", CLIENTS, "min bytes 0")
+def a_fetch_that_needs_no_bytes_returns_nothing(call):
+    yield
+    if call.request.min_bytes == 0:
+        call.response.responses = []
+
+
+@bug("Fetch", "made up", CLIENTS, "an idle incremental fetch waits")
+def an_incremental_fetch_never_waits(call):
+    if call.request.session_epoch > 0:
+        call.request.max_wait_ms = 0
+    yield
+
+
+@bug("Fetch", "made up", CLIENTS, "completes a waiting incremental fetch")
+def an_incremental_fetch_is_never_woken(call):
+    if call.request.session_epoch > 0 and not call.request.topics:
+        call.request.min_bytes = 2**31 - 1
+    yield
+
+
+@bug("ListOffsets", "made up", DATA, "no offset below the log start")
+def a_search_by_time_finds_deleted_records(call):
+    yield
+    for asked, result in only(call, PARTITIONS, PARTITIONS):
+        if asked.timestamp >= 0 and result.offset >= 0:
+            key = call.request.topics[0].name, asked.partition_index, asked.timestamp
+            found = result.offset, result.timestamp
+            result.offset, result.timestamp = call.memory.setdefault(key, found)
+
+
+@bug("Produce", "made up", DATA, "batches have no max timestamp")
+def a_producer_without_max_timestamps_is_forgotten(call):
+    for one in each(call.request, SENT):
+        if len(one.records or b"") >= HEADER and BatchHeader(one.records).max_timestamp == -1:
+            one.records = with_field(one.records, PRODUCER_ID_AT, ">q", -1)
+    yield
+
+
+@bug("SyncGroup", "made up", CLIENTS, "an assignment that the broker cannot read")
+def assignments_must_be_those_of_consumers(call):
+    yield
+    is_of_consumers = call.request.protocol_type != "connect"
+    if is_of_consumers and bytes(call.response.assignment)[:1] not in (b"", b"\0"):
+        call.response.error_code, call.response.assignment = ErrorCode.INVALID_REQUEST, b""
+
+
+@bug("Produce", "made up", CLIENTS, "a produce to a non leader")
+def a_producers_leader_hint_bypasses_the_proxy(call):
+    yield
+    for one in call.response.node_endpoints:
+        one.port = call.memory["own ports"][one.node_id]
+
+
+@bug("Fetch", "made up", CLIENTS, "a fetch from a non leader")
+def a_consumers_leader_hint_bypasses_the_proxy(call):
+    yield from a_producers_leader_hint_bypasses_the_proxy(call)

@@ -2,15 +2,25 @@
 
 import socket
 import threading
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from socketserver import BaseRequestHandler, ThreadingTCPServer
 
 from kbroker.compat.kit.frames import SIZE, sized
+from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.raw import RawClient
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.frame import parse_request_header, parse_response_header
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
+from tests.interop.quorum.nodes import nodes, started
+
+THREE_NODES = {
+    "inter.broker.listener.name": "INNER",
+    "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,INNER:PLAINTEXT,CONTROLLER:PLAINTEXT",
+}
 
 
 @dataclass
@@ -27,12 +37,12 @@ class Proxy(ThreadingTCPServer):
     daemon_threads = True
     request_queue_size = 512
 
-    def __init__(self, plants, newest):
+    def __init__(self, plants, newest, memory):
         """`plants` are pairs of an API's name and a plant. `newest` has versions by API name."""
         super().__init__(("127.0.0.1", 0), Connection)
         self.plants = [*plants, ("ApiVersions", self._offer_less)]
         self.newest = newest
-        self.memory = {}
+        self.memory = memory
         self.upstream = None
 
     @property
@@ -97,13 +107,40 @@ def _pump(source, sink, change):
 
 
 @contextmanager
-def behind_proxy(new_broker, plants, newest):
-    """Start a broker that advertises a proxy, and provide the proxy's address."""
-    with Proxy(plants, newest) as proxy:
-        broker = new_broker({"advertised.listeners": f"PLAINTEXT://{proxy.bootstrap}"})
-        proxy.upstream = broker.host, broker.port
+def _serving(plants, newest, memory):
+    with Proxy(plants, newest, memory) as proxy:
         threading.Thread(target=proxy.serve_forever, args=(0.05,), daemon=True).start()
         try:
-            yield proxy.bootstrap
+            yield proxy
         finally:
             proxy.shutdown()
+
+
+@contextmanager
+def behind_proxy(new_broker, plants, newest):
+    """Start a broker that advertises a proxy, and provide the proxy's address."""
+    with _serving(plants, newest, {}) as proxy:
+        broker = new_broker({"advertised.listeners": f"PLAINTEXT://{proxy.bootstrap}"})
+        proxy.upstream = broker.host, broker.port
+        yield proxy.bootstrap
+
+
+@contextmanager
+def three_behind_proxies(folder, plants):
+    """Start three brokers that each advertise a proxy, but replicate directly."""
+    cluster = nodes(folder, ours=frozenset({1, 2, 3}), settings=THREE_NODES)
+    memory = {"own ports": {node.id: node.port for node in cluster}}
+    with ExitStack() as stack:
+        for node, port in zip(cluster, free_ports(3), strict=True):
+            proxy = stack.enter_context(_serving(plants, {}, memory))
+            proxy.upstream, inner = (node.host, node.port), f"INNER://{node.host}:{port}"
+            node.add_settings(
+                {
+                    "listeners": f"{node.config['listeners']},{inner}",
+                    "advertised.listeners": f"PLAINTEXT://{proxy.bootstrap},{inner}",
+                }
+            )
+        stack.enter_context(started(cluster))
+        with RawClient(*proxy.server_address) as raw:
+            comes_to(lambda: len(raw.ask(MetadataRequest([]), 4, MetadataResponse).brokers), 3)
+        yield proxy.bootstrap

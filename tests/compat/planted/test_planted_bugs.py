@@ -9,7 +9,7 @@ from kbroker.wire.api_keys import API_TABLE
 from tests.compat.command.running import checks, compat
 
 from .bugs import BUGS
-from .proxy import behind_proxy
+from .proxy import behind_proxy, three_behind_proxies
 
 # The newest versions of Apache Kafka 2.8, for the APIs that most checks need. -1 drops an API.
 OLD = {
@@ -22,6 +22,7 @@ OLD = {
 # are in the newest versions.
 OF_OLD_VERSIONS = "ApiVersions: (max_version|api_keys)|Apache Kafka fails internally"
 NEEDS_DISPOSABLE = "a_user_has_only_one_mechanism"
+HINTS = [f"a_{who}_leader_hint_bypasses_the_proxy" for who in ("producers", "consumers")]
 # These hide other bugs, or stall the tests of clients. Each is planted alone, for these checks.
 ALONE = {
     "aborted_transactions_are_always_null": (
@@ -30,16 +31,31 @@ ALONE = {
     "a_fetch_without_records_has_null": ("fetch.offsets", "clients.transactions"),
     "a_write_with_acks_0_gets_a_response": ("produce.no_acks", "behaviour.produce_limits"),
 }
+# These show only on an unusual request, or in one state. Each is planted alone too.
+RARE = {
+    "a_fetch_that_may_not_wait_returns_nothing": ("behaviour.fetch", "fetch.offsets"),
+    "a_fetch_that_needs_no_bytes_returns_nothing": ("behaviour.fetch", "fetch.offsets"),
+    "an_incremental_fetch_never_waits": ("behaviour.fetch_sessions",),
+    "an_incremental_fetch_is_never_woken": ("behaviour.fetch_sessions",),
+    "a_search_by_time_finds_deleted_records": ("behaviour.list_offsets",),
+    "a_producer_without_max_timestamps_is_forgotten": ("behaviour.duplicates",),
+    "assignments_must_be_those_of_consumers": ("behaviour.groups", "groups.lone_members"),
+}
+TOGETHER = [name for name in BUGS if name not in (NEEDS_DISPOSABLE, *HINTS, *ALONE, *RARE)]
 
 
 @pytest.fixture
 def causes_of(new_broker, tmp_path):
     """Provide a function that plants bugs, and checks that each is one cause and no other is."""
 
-    def run(names, newest, *words):
+    def run(names, newest, *words, is_cluster=False):
         bugs = {name: BUGS[name] for name in names if newest.get(BUGS[name].apis[0]) != -1}
         plants = [(api, one.plant) for one in bugs.values() for api in one.apis]
-        with behind_proxy(new_broker, plants, newest) as bootstrap:
+        with (
+            three_behind_proxies(tmp_path, plants)
+            if is_cluster
+            else behind_proxy(new_broker, plants, newest)
+        ) as bootstrap:
             ended = compat(
                 tmp_path, bootstrap, "--baseline", SUITE / "kbroker-baseline.toml", *words
             )
@@ -71,9 +87,46 @@ def test_a_bug_with_slight_and_grave_symptoms_is_one_grave_cause(causes_of, name
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("name", RARE)
+def test_a_rare_bug_is_one_cause_and_fails_only_its_own_check(causes_of, name):
+    (cause,) = causes_of([name], {}, "--request-timeout=10", *checks(*RARE[name]))
+    assert cause["count"] == 1
+
+
+@pytest.mark.full
+def test_an_undisclosed_default_of_three_partitions_is_no_cause(new_broker, tmp_path):
+    def hide_the_setting(call):
+        yield
+        for result in call.response.results:
+            result.configs = [one for one in result.configs if one.name != "num.partitions"]
+
+    def with_three(settings):
+        return new_broker(settings | {"num.partitions": "3"})
+
+    chosen = checks(
+        *("topics.created", "metadata.auto_created", "behaviour.topics"),
+        *("clients.admin_kafka_python", "clients.positions"),
+    )
+    with behind_proxy(with_three, [("DescribeConfigs", hide_the_setting)], {}) as bootstrap:
+        ended = compat(tmp_path, bootstrap, "--baseline", SUITE / "kbroker-baseline.toml", *chosen)
+    assert ended.status == 0, ended.out + ended.err
+    assert not [why for _, why in ended.outcomes().values() if "num.partitions" in (why or "")]
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("newest", [{}, OLD], ids=["new versions", "old versions"])
 def test_each_of_many_bugs_in_one_broker_is_one_cause(causes_of, newest):
-    causes_of([name for name in BUGS if name not in (NEEDS_DISPOSABLE, *ALONE)], newest)
+    causes_of(TOGETHER, newest)
+
+
+@pytest.mark.full
+def test_no_excuse_of_a_cluster_hides_one_of_many_bugs(causes_of):
+    causes_of(TOGETHER + HINTS, {}, is_cluster=True)
+
+
+@pytest.mark.full
+def test_leader_hints_that_bypass_a_proxy_fail_the_run(causes_of):
+    causes_of(HINTS, {}, *checks("behaviour.leaders"), is_cluster=True)
 
 
 @pytest.mark.full

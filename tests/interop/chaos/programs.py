@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 from kbroker.compat import apache
+from tests.kit.jars import client_libs
 
 JAVA = Path(__file__).parent / "java"
 JVM = ("java", "-Xmx1G", *apache.SHORT_RUN)
@@ -13,7 +14,7 @@ JVM = ("java", "-Xmx1G", *apache.SHORT_RUN)
 
 def java_command(name, folder):
     apache.compile_java([JAVA / f"{name}.java"], folder)
-    return [*JVM, "-cp", f"{apache.client_libs()}/*{os.pathsep}{folder}", name]
+    return [*JVM, "-cp", f"{client_libs()}/*{os.pathsep}{folder}", name]
 
 
 def has_committed_all(kafka, group, topic, count):

@@ -13,6 +13,7 @@ import pytest
 
 from kbroker.compat import apache
 from tests.interop.foreign.environments import go_program
+from tests.kit.jars import streams_libs
 
 from .pipeline import KEYS, PAUSE_S
 from .programs import JAVA, JVM, has_committed_all, java_command
@@ -138,7 +139,7 @@ def test_franz_gos_reader_commits_again_after_an_eviction_at_its_last_commit(tmp
     ("protocol", "nodes", "seeds"), [("classic", 1, 20), ("streams", 1, 20), ("classic", 3, 3)]
 )
 def test_kafka_streams_counts_each_record_exactly_once(protocol, nodes, seeds, tmp_path):
-    class_path = f"{apache.streams_libs()}/*{os.pathsep}{tmp_path}"
+    class_path = f"{streams_libs()}/*{os.pathsep}{tmp_path}"
     javac = ["javac", *(f"-J{flag}" for flag in apache.SHORT_RUN), "-nowarn", "-cp", class_path]
     subprocess.run([*javac, "-d", tmp_path, JAVA / "Counts.java"], check=True)
     command = [*JVM, "-cp", class_path, "Counts", str(tmp_path / "state")]

@@ -21,6 +21,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
 )
 from tests.interop.configs.candidates import candidates
 from tests.interop.quorum.nodes import nodes, started
+from tests.kit.messages import set_configs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -98,7 +99,7 @@ def answers(
         found.append((response.responses[0].error_code, response.responses[0].error_message))
 
     for key, text in changes:
-        request = request_for.set_configs(resource, name, {key: text}, validate_only=True)
+        request = set_configs(resource, name, {key: text}, validate_only=True)
         sent.append(client.send(request, 1))
         if len(sent) == WINDOW:
             receive()

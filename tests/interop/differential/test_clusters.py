@@ -12,7 +12,7 @@ import pytest
 from kbroker.compat.differential.recording import SETTINGS
 from kbroker.compat.differential.report import as_text
 from kbroker.compat.differential.run import compare_brokers
-from kbroker.compat.differential.scenarios import all_scenarios, cluster_scenarios
+from kbroker.compat.differential.scenarios import all_scenarios, clusters, scenarios_of
 from kbroker.compat.kit.waiting import TIMEOUT_S, comes_to
 from tests.interop.quorum.node_requests import listed_brokers
 from tests.interop.quorum.nodes import BOTH, BROKER, CONTROLLER, ONE_REPLICA, nodes, start_together
@@ -80,7 +80,7 @@ def test_a_broker_with_a_separate_controller_responds_as_apache_kafka_does(
 @pytest.mark.parametrize("pair", [{1: BOTH, 2: BOTH, 3: BOTH}], indirect=True)
 def test_a_three_node_cluster_responds_as_apache_kafka_does(pair: tuple[Node, Node]) -> None:
     """Some partitions and coordinators are on other brokers."""
-    run = compare_brokers(*pair, cluster_scenarios(), at_once=AT_ONCE)
+    run = compare_brokers(*pair, scenarios_of(clusters.__name__), at_once=AT_ONCE)
     assert not run.report.differences, as_text(run.report)
     assert not {name: observed.end for name, observed in run.right.items() if observed.end}
     assert run.report.steps > 1_000

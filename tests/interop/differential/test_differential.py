@@ -16,8 +16,8 @@ from kbroker.common.releases.release import DEFAULT, NAMES, RELEASES
 from kbroker.compat.apache import chosen
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.command.scenario_checks import scenario_checks
-from kbroker.compat.compare import Difference
-from kbroker.compat.differential.choices import REASONS, choice_for, is_known_silence
+from kbroker.compat.compare import SILENT, UNHEARD, Difference
+from kbroker.compat.differential.choices import CHOICES, REASONS, choice_for
 from kbroker.compat.differential.recording import SETTINGS, read, recorded
 from kbroker.compat.differential.report import as_text
 from kbroker.compat.differential.run import (
@@ -206,6 +206,13 @@ def test_kbrokers_responses_match_a_live_apache_kafka(live: Run) -> None:
     assert not report.differences, as_text(report)
     assert not report.lacking
     assert report.steps > 10_000
+
+
+def is_known_silence(difference: Difference) -> bool:
+    """Return whether both sides were silent at a step that Apache Kafka is known to ignore."""
+    return difference.path == UNHEARD and any(
+        choice.left == SILENT and choice.speaks_of(difference) for choice in CHOICES
+    )
 
 
 def only_silent(report: Report) -> bool:

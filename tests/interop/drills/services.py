@@ -20,6 +20,7 @@ from kbroker.compat import apache
 from kbroker.testing import broker
 from tests.interop.chaos.programs import JVM
 from tests.interop.foreign import environments
+from tests.kit.jars import streams_libs
 
 from . import postgres, servers
 
@@ -77,7 +78,7 @@ def spring_kafka(folder):
 
 @contextmanager
 def kafka_streams(folder):
-    command = java(HERE / "streams", apache.streams_libs())
+    command = java(HERE / "streams", streams_libs())
     # RocksDB unpacks its library at each start, and a killed process leaves it behind.
     yield {
         "command": command,

@@ -12,13 +12,13 @@ from kbroker.compat.behaviour.topic_requests import await_leaders
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.clients.records import Position, assert_same, sample_records
-from kbroker.compat.kit import request_for
 from kbroker.compat.raw import RawClient
 from kbroker.compat.tool_process import run_tool
 from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from tests.interop.files.seen import finalized
+from tests.kit.messages import set_configs
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
@@ -58,7 +58,7 @@ def use(broker: BrokerProcess, what: str, sent: Records) -> None:
 
 
 def set_config(raw: RawClient, topic: str, key: str, value: str) -> None:
-    request = request_for.set_configs(2, topic, {key: value})
+    request = set_configs(2, topic, {key: value})
     response = raw.ask(request, 1, IncrementalAlterConfigsResponse)
     assert response.responses[0].error_code == 0, response
 

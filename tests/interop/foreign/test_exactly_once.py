@@ -28,6 +28,7 @@ from tests.interop.foreign.environments import CACHE, go_program, node_program
 from tests.interop.replication import cluster_admin
 from tests.interop.streams.inputs import checked_input
 from tests.interop.writer import Writer
+from tests.kit.jars import client_libs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -108,7 +109,7 @@ def command_of(client: str, folder: Path) -> list[str]:
     name, _, version = client.partition(" ")
     match name:
         case "java":
-            return java_program("Loop", apache.client_libs(version or None), folder)
+            return java_program("Loop", client_libs(version or None), folder)
         case "spring":
             return java_program("SpringLoop", apache.jars(CACHE / "spring-4.0.0", SPRING), folder)
         case "flink":

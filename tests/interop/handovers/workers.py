@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.compat import apache
 from kbroker.compat.kit.waiting import read_until
+from tests.kit.jars import streams_libs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
@@ -27,7 +28,7 @@ class Workers:
     def __init__(self, bootstrap: str, folder: Path) -> None:
         folder.mkdir()
         self._events, self._errors = folder / "events", folder / "errors"
-        java = ["java", "-Xmx400M", *apache.SHORT_RUN, "-cp", f"{apache.streams_libs()}{os.sep}*"]
+        java = ["java", "-Xmx400M", *apache.SHORT_RUN, "-cp", f"{streams_libs()}{os.sep}*"]
         with self._events.open("w") as events, self._errors.open("w") as errors:
             self._process = subprocess.Popen(
                 [*java, SOURCE, bootstrap, str(PARTITIONS), folder],

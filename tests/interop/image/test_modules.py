@@ -9,6 +9,7 @@ import pytest
 from kbroker.compat import apache
 from tests.interop.image.engine import require, run
 from tests.interop.image.keystore import PASSWORD, make_keystore
+from tests.kit.jars import client_libs
 
 pytestmark = pytest.mark.full
 
@@ -22,7 +23,7 @@ def java_path(tmp_path_factory):
     require("java", "javac", "mvn")
     module = apache.jars(apache.CACHE / "testcontainers" / JAVA_MODULE[2], [JAVA_MODULE])
     classes = tmp_path_factory.mktemp("java")
-    path = os.pathsep.join((str(classes), f"{module}/*", f"{apache.client_libs()}/*"))
+    path = os.pathsep.join((str(classes), f"{module}/*", f"{client_libs()}/*"))
     run("javac", "-nowarn", "-cp", path, "-d", classes, HERE / "java" / "Modules.java")
     return path
 

@@ -5,9 +5,9 @@ import os
 
 import pytest
 
-from kbroker.compat import apache
 from tests.interop.libraries.java_projects import LIBRARY, SHORT_LIVED
 from tests.interop.libraries.toolchains import PROGRAM, attempt, copy, run
+from tests.kit.jars import client_libs
 
 # KafkaJS is not idempotent by default. The broker is never stopped.
 NODE_TEST = """
@@ -144,7 +144,7 @@ def test_a_drill_reaches_go_tests_although_their_results_could_be_cached(tmp_pat
 @ALL_SURVIVED
 def test_a_drill_reaches_the_brokers_of_java_tests(tmp_path, only):
     (tmp_path / "Main.java").write_text(JAVA_TEST)
-    path = os.pathsep.join([".", f"{apache.client_libs()}/*"])
+    path = os.pathsep.join([".", f"{client_libs()}/*"])
     quick = [f"-J{each}" for each in SHORT_LIVED.split()]
     sources = ("-sourcepath", LIBRARY / "src/main/java")
     run(tmp_path, "javac", *quick, *sources, "-cp", path, "-d", ".", "Main.java")

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.kit import request_for
 from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
+from tests.kit.messages import set_configs
 
 if TYPE_CHECKING:
     from kbroker.compat.raw import RawClient
@@ -17,7 +17,5 @@ BROKER_RESOURCE = 4
 
 def alter(raw: RawClient, values: dict[str, str]) -> None:
     """Set dynamic values of all brokers."""
-    response = raw.ask(
-        request_for.set_configs(BROKER_RESOURCE, "", values), 1, IncrementalAlterConfigsResponse
-    )
+    response = raw.ask(set_configs(BROKER_RESOURCE, "", values), 1, IncrementalAlterConfigsResponse)
     assert not response.responses[0].error_code, response

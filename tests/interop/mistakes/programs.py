@@ -9,6 +9,7 @@ from pathlib import Path
 from kbroker.compat import apache
 from tests.interop.chaos.programs import JVM
 from tests.interop.foreign import environments
+from tests.kit.jars import client_libs
 
 HERE = Path(__file__).parent
 
@@ -23,7 +24,7 @@ def _program(mistake):
     match mistake.family:
         case "java":
             classes = _built("java", apache.compile_java)
-            path = f"{apache.client_libs()}/*{os.pathsep}{classes}"
+            path = f"{client_libs()}/*{os.pathsep}{classes}"
             return [*JVM, "-cp", path, name.title().replace("_", "")]
         case "franz-go" | "sarama" | "kafka-go":
             folder = _built("go", environments.build_go, environments.GO_MODULE / "go.sum")

@@ -8,10 +8,10 @@ from functools import partial
 
 import pytest
 
-from kbroker.compat import apache
 from tests.interop.chaos.programs import JVM
 from tests.interop.foreign import environments
 from tests.interop.runner import drill
+from tests.kit.jars import streams_libs
 
 from .catalogue import MISTAKES
 from .commands import ORDERS, as_service, in_rounds
@@ -48,7 +48,7 @@ def with_a_slow_order(folder, *, is_twin):
 
 def totals_in_streams(folder, *, is_twin):
     """Return the options of a Streams application, after timothyrenner/kafka-streams-ex#1."""
-    libs = f"{apache.streams_libs()}/*"
+    libs = f"{streams_libs()}/*"
 
     def build(sources, target):
         subprocess.run(["javac", "-cp", libs, "-d", target, *sources], check=True)

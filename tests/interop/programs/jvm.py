@@ -19,10 +19,11 @@ from kbroker.compat.kit.ports import free_ports
 from tests.interop.chaos.programs import JVM
 from tests.interop.drills import servers, services
 from tests.interop.foreign import environments
+from tests.kit.jars import streams_libs
 
 SOURCES = Path(__file__).parent / "jvm_sources"
 CONNECT_VERSION = "4.4.0"
-FILE_CONNECTOR = ("org.apache.kafka", "connect-file", "4.3.0")  # as in `apache.connect_libs`
+FILE_CONNECTOR = ("org.apache.kafka", "connect-file", "4.3.0")  # as in `connect_libs`
 CONNECT = (
     ("org.apache.kafka", "connect-runtime", CONNECT_VERSION),
     ("org.slf4j", "slf4j-api", "2.0.17"),  # which ignores the silent binding that `jars` adds
@@ -105,7 +106,7 @@ def spring_kafka(*settings, folder):
 
 @contextmanager
 def kafka_streams(*settings, folder):
-    command = services.java(SOURCES / "streams", apache.streams_libs())
+    command = services.java(SOURCES / "streams", streams_libs())
     # RocksDB unpacks its library at each start, and a killed process leaves it behind.
     yield {"command": [*command, *settings], "setup": "rm -rf state librocksdbjni*"}
 

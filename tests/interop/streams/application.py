@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat import apache
 from kbroker.compat.clients.conftest import create_topic
+from tests.kit.jars import streams_libs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -32,7 +33,7 @@ class Application:
         create: Callable[[str, str, int], object] = create_topic,
     ) -> None:
         self._bootstrap, self._folder, self._settings = bootstrap, folder, settings
-        self._class_path = f"{apache.streams_libs()}/*{os.pathsep}{folder}"
+        self._class_path = f"{streams_libs()}/*{os.pathsep}{folder}"
         self._instances: list[subprocess.Popen[bytes]] = []
         javac = ["javac", *(f"-J{flag}" for flag in apache.SHORT_RUN), "-nowarn"]
         subprocess.run([*javac, "-cp", self._class_path, "-d", folder, SOURCE], check=True)

@@ -23,6 +23,7 @@ from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import attempts
 from tests.interop.chance import seeded
 from tests.interop.committed import read_committed
+from tests.kit.jars import connect_libs
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -100,7 +101,7 @@ def test_kafka_connect_delivers_each_line_of_a_file_exactly_once_despite_kills(
     request: pytest.FixtureRequest, new_broker: NewBroker, tmp_path: Path
 ) -> None:
     rng = seeded()
-    libs, plugins = apache.connect_libs()
+    libs, plugins = connect_libs()
     broker = new_broker({})
     create_topic(broker.bootstrap, "lines", 1)
     [port] = free_ports(1)

@@ -11,7 +11,6 @@ import pytest
 import trio
 
 from kbroker.broker.coordinators.group.types import GROUP_TYPES
-from kbroker.compat.kit import request_for
 from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.definition.key import PER_BROKER, READ_ONLY
@@ -32,6 +31,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from tests.kbroker.broker.context import Case, first_offset, producers
+from tests.kit.messages import set_configs
 from tests.sim.simulator.broker import Client, ConnectionEnded, Machine
 
 from .context import (
@@ -287,7 +287,7 @@ async def seen(case: Case, resource: ResourceType | None, name: str, key: str) -
     ) as client:
         if resource is not None:
             answer = await client.call(
-                request_for.set_configs(resource, name, {key: case.value}),
+                set_configs(resource, name, {key: case.value}),
                 IncrementalAlterConfigsResponse,
             )
             assert answer.responses[0].error_code == 0, answer.responses[0].error_message

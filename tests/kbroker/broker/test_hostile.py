@@ -17,7 +17,7 @@ import trio
 
 from kbroker.broker.apis import apis_of
 from kbroker.common.releases.release import DEFAULT
-from kbroker.compat.kit.frames import body_position, next_frame, request_frame, sized
+from kbroker.compat.kit.frames import body_position, request_frame, sized
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.wire import codec
 from kbroker.wire.api_keys import ApiKey
@@ -28,6 +28,7 @@ from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.produce import ProduceRequest
 from tests.kbroker.broker.hostile_requests import Hostile
 from tests.kit.seeds import slow_after_first
+from tests.kit.streams import next_frame
 from tests.sim.simulator.broker import Machine
 from tests.sim.simulator.clock import patient_clock
 

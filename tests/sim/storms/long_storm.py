@@ -17,9 +17,9 @@ import trio
 
 from kbroker.client.admin.configs import ResourceType
 from kbroker.common.releases.release import DEFAULT
-from kbroker.compat.kit import request_for
 from kbroker.config.keys.quotas import FOLLOWER_RATE, LEADER_RATE
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
+from tests.kit.messages import set_configs
 from tests.sim.checks import audit
 from tests.sim.checks.model import Violation
 from tests.sim.checks.replicas import LOOK_S, Replicas
@@ -253,7 +253,7 @@ class LongStorm(AimedStorm):
 
 async def _throttle(context: Context, bytes_a_s: int) -> None:
     rates = dict.fromkeys((LEADER_RATE, FOLLOWER_RATE), str(bytes_a_s))
-    request = request_for.set_configs(ResourceType.BROKER, "", rates)
+    request = set_configs(ResourceType.BROKER, "", rates)
     async with context.cluster.client(CONTROLLER) as client:
         response = await client.ask(CONTROLLER, request, IncrementalAlterConfigsResponse)
     assert not response.responses[0].error_code, response

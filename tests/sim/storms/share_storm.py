@@ -28,6 +28,7 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.share_group_heartbeat import (
     ShareGroupHeartbeatRequest,
 )
+from tests.kit.messages import set_configs
 from tests.sim.checks.model import Violation
 from tests.sim.checks.stored import segments_of
 from tests.sim.clients.common import ANSWER_S, MAY_PASS, Context, TryAgain, call
@@ -87,7 +88,7 @@ class ShareStorm(GroupStorm):
             "errors.deadletterqueue.topic.name": DEAD_LETTERS,
         }
         async with context.any_node() as node:
-            response = await call(node, request_for.set_configs(ResourceType.GROUP, GROUP, values))
+            response = await call(node, set_configs(ResourceType.GROUP, GROUP, values))
             assert not response.responses[0].error_code
         await self.create(context, TOPIC, PARTITIONS, RETENTION)
         await self.create(context, DEAD_LETTERS, 1, {"errors.deadletterqueue.group.enable": "true"})

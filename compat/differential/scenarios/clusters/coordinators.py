@@ -11,6 +11,7 @@ from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.group_offsets import fetch as fetch_offsets
 from kbroker.compat.differential.transactional_producer import Producer, commit_request
 from kbroker.compat.kit import request_for
+from kbroker.compat.placing import GROUP, TRANSACTION
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
@@ -30,8 +31,6 @@ from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
-
-GROUP, TRANSACTION = 0, 1
 
 
 def elsewhere(peer: Peer, kind: int) -> str:

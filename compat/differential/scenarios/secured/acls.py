@@ -17,6 +17,7 @@ from kbroker.common.security.acl import (
 from kbroker.compat.access import delete_acls
 from kbroker.compat.differential.peer import WITHHELD
 from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.fetch import IDLE_MS, fetch, fetch_topic, part
 from kbroker.compat.differential.secured import (
     User,
     acl_filter,
@@ -213,19 +214,17 @@ def combined(peer: Peer) -> None:
 
 @scenario(CreateAclsRequest, FetchRequest)
 def idle_fetch_session(peer: Peer) -> None:
-    name, who = make_topic(peer, "t").name, user_name(peer, -2)
-    add_acls(peer, [reading(name, who)])
+    topic, who = make_topic(peer, "t"), user_name(peer, -2)
+    add_acls(peer, [reading(topic.name, who)])
     with closing(User.of(peer, who)) as user:
-        first = build(
-            FetchRequest, 12, {"session_epoch": 0, "topics": [{"topic": name, "partitions": [{}]}]}
-        )
+        first = fetch(fetch_topic(topic, 12, part()), epoch=0, max_wait_ms=IDLE_MS)
         session_id = user.ask("open", first, 12, FetchResponse).session_id
         for epoch, step in enumerate(("idle", "revoked", "still revoked", "granted"), 1):
             if step == "revoked":
                 revoke(peer, who)
             elif step == "granted":
-                add_acls(peer, [reading(name, who)])
-            user.probe(step, FetchRequest(session_id=session_id, session_epoch=epoch), 12)
+                add_acls(peer, [reading(topic.name, who)])
+            user.probe(step, fetch(session=session_id, epoch=epoch, max_wait_ms=IDLE_MS), 12)
 
 
 def revoke(peer: Peer, user: str) -> None:

@@ -16,7 +16,7 @@ from kbroker.common.security.acl import (
     Permission,
 )
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import TIMEOUT_S, until_async
+from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
@@ -52,6 +52,8 @@ from tests.kbroker.security.authorization.authorizing_broker import (
     running,
     set_quota,
 )
+from tests.kit.messages import set_configs
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.broker import DATA, ConnectionEnded, Machine
 
 # Each Produce then waits for a flush, as it would for the replicas of a cluster.
@@ -248,9 +250,7 @@ async def test_altered_configs_are_authorized_first_and_provider_variables_are_n
         "config.providers.env.class": "org.apache.kafka.common.config.provider."
         "EnvVarConfigProvider",
     }
-    request = request_for.set_configs(
-        ResourceType.BROKER, "1", {"log.retention.ms": "${env:PLANTED}"}
-    )
+    request = set_configs(ResourceType.BROKER, "1", {"log.retention.ms": "${env:PLANTED}"})
     async with running(settings=values) as (admin, alice):
         (refused,) = (await alice.call(request, IncrementalAlterConfigsResponse)).responses
         (invalid,) = (await admin.call(request, IncrementalAlterConfigsResponse)).responses

@@ -2,7 +2,6 @@
 
 import pytest
 
-from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.local.settings import with_test_defaults
@@ -26,6 +25,7 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesResponse,
 )
 from tests.kbroker.broker.context import TrioClock
+from tests.kit.messages import set_configs
 from tests.sim.simulator.broker import Machine
 
 SAFE_DOWNGRADE = 2
@@ -70,9 +70,7 @@ async def test_the_consumer_assignment_interval_can_be_changed_at_run_time(autoj
     async with broker({"group.consumer.assignment.interval.ms": "15000"}) as client:
         assert [(await join(client)).member_epoch for _ in range(2)] == [2, 2]
         await client.call(
-            request_for.set_configs(
-                ResourceType.BROKER, "", {"group.consumer.assignment.interval.ms": "0"}
-            ),
+            set_configs(ResourceType.BROKER, "", {"group.consumer.assignment.interval.ms": "0"}),
             IncrementalAlterConfigsResponse,
             1,
         )

@@ -4,7 +4,6 @@ import trio
 
 from kbroker.broker.coordinators.group.streams.status import StatusCode
 from kbroker.broker.coordinators.group.streams.tasks import Tasks
-from kbroker.compat.kit import request_for
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codes import ResourceType
@@ -18,6 +17,7 @@ from tests.kbroker.broker.coordinators.group.streams.streams_group import (
     stateful,
     tasks,
 )
+from tests.kit.messages import set_configs
 from tests.sim.simulator.broker import Machine
 
 SAFE_DOWNGRADE = 2
@@ -38,7 +38,7 @@ async def join(client, member_id="one", **fields):
 
 
 async def configure(client, resource_type, name, key, value):
-    await ask(client, request_for.set_configs(resource_type, name, {key: value}))
+    await ask(client, set_configs(resource_type, name, {key: value}))
 
 
 async def test_internal_topics_are_created_and_settings_change_at_run_time(autojump_clock):

@@ -11,7 +11,7 @@ import trio.testing
 
 from kbroker.broker.log_dirs.cleaner import Idleness
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import until, until_async
+from kbroker.compat.kit.waiting import until
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import read_offsets
@@ -26,6 +26,7 @@ from kbroker.wire.messages.offset_commit import (
 from tests.kbroker.broker.context import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
 from tests.kbroker.broker.log_dirs.cleaners import cleaner_of
 from tests.kbroker.broker.partitions.topic_logs import new_topic_logs
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.broker import DATA, Machine
 from tests.storage.compacting import left
 

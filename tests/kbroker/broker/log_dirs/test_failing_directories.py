@@ -9,10 +9,10 @@ import trio
 import trio.testing
 
 from kbroker.broker.node.errors import BrokerStopped
-from kbroker.compat.kit.waiting import until_async
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_requests import one
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.broker import DATA
 
 from .two_dirs import OTHER, Admin, TwoDirs, create, is_leaderless, set_rate

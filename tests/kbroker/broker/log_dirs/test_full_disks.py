@@ -10,7 +10,6 @@ import trio
 import trio.testing
 
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import until_async
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.errors import DiskError
 from kbroker.wire.errors import ErrorCode
@@ -24,6 +23,7 @@ from kbroker.wire.messages.offset_commit import (
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.broker import DATA
 
 from .two_dirs import (

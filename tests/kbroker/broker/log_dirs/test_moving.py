@@ -10,7 +10,6 @@ import trio
 import trio.testing
 
 from kbroker.broker.node.errors import BrokerStopped, StartupError
-from kbroker.compat.kit.waiting import until_async
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.checkpoint.checkpoint_files import RECOVERY_POINT_CHECKPOINT, read_offsets
 from kbroker.storage.record.builder import NewRecord, build_batch
@@ -19,6 +18,7 @@ from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitPr
 from tests.kbroker.broker.broker_requests import one
 from tests.kbroker.broker.context import NOW_MS, TrioClock, pass_time
 from tests.kit.seeds import slow_after_first
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.broker import DATA, ConnectionEnded
 from tests.sim.simulator.disk import PowerLoss
 

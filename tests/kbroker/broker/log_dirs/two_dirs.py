@@ -6,7 +6,6 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import until_async
 from kbroker.storage.file_names import parse_partition_dir
 from kbroker.storage.record.batch import batches, records
 from kbroker.wire.errors import ErrorCode
@@ -43,6 +42,7 @@ from kbroker.wire.messages.metadata import (
     MetadataResponsePartition,
 )
 from tests.kbroker.broker.broker_requests import one
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.broker import DATA, Machine
 from tests.sim.simulator.disk import reported_path, simulated_path
 

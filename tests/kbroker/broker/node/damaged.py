@@ -14,6 +14,7 @@ from kbroker.wire.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
+from tests.kit.messages import set_configs
 from tests.sim.simulator.cluster import DATA, simulate
 
 from .replicated import (
@@ -57,7 +58,7 @@ async def until(condition):
 
 
 async def configure(cluster, values, name=TOPIC, kind=ResourceType.TOPIC):
-    request = request_for.set_configs(kind, name, values)
+    request = set_configs(kind, name, values)
     response = await ask(cluster, OTHER, request, IncrementalAlterConfigsResponse)
     assert [each.error_code for each in response.responses] == [0]
     await trio.sleep(0.1)  # for the brokers to apply it

@@ -33,6 +33,7 @@ from kbroker.wire.messages.list_offsets import ListOffsetsResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import OffsetFetchResponse
 from kbroker.wire.messages.produce import ProduceResponse
+from tests.kit.messages import set_configs
 from tests.sim.checks.replicas import Replicas
 from tests.sim.simulator.broker import Caller
 from tests.sim.simulator.cluster import BEGAN_MS, DATA, PORT, simulate
@@ -171,7 +172,7 @@ async def _write_before_restart(cluster, writer):
         await create_on(cluster, [node.id for node in cluster.nodes], name=name)
         if "kbroker.release" in cluster.node(1).settings:  # 3.9 allows small segments
             configs = {key.removeprefix("internal."): value for key, value in configs.items()}
-        request = request_for.set_configs(ResourceType.TOPIC, name, configs)
+        request = set_configs(ResourceType.TOPIC, name, configs)
         async with cluster.client() as client:
             response = await client.ask_any(request, IncrementalAlterConfigsResponse)
         assert response.responses[0].error_code == 0

@@ -6,12 +6,12 @@ import pytest
 import trio
 
 from kbroker.broker.replication import fetcher
-from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import until_async
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
+from tests.kit.messages import set_configs
+from tests.kit.trio_waiting import until_async
 from tests.sim.checks.model import Violation
 from tests.sim.checks.replicas import Replicas
 from tests.sim.simulator.cluster import DATA, simulate
@@ -163,7 +163,7 @@ def test_a_copy_starts_over_only_once_although_compaction_is_turned_off_meanwhil
         await compact_often(cluster, 1)
         assert not await reassign(cluster, 1, [1, 2, 3])
         await copy_one_batch(cluster)
-        request = request_for.set_configs(ResourceType.TOPIC, TOPIC, {"cleanup.policy": "delete"})
+        request = set_configs(ResourceType.TOPIC, TOPIC, {"cleanup.policy": "delete"})
         await ask(cluster, 2, request, IncrementalAlterConfigsResponse)
         await trio.sleep(1)
         await replace_the_leader(cluster)

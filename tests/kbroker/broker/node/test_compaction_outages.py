@@ -3,11 +3,11 @@
 import pytest
 
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import until_async
 from kbroker.storage.record.batch import HEADER
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from kbroker.wire.messages.produce import ProduceResponse
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.cluster import simulate
 
 from .compacting import compact_often, create_on, settings, values, write

@@ -22,6 +22,7 @@ from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest
 from kbroker.wire.messages.describe_user_scram_credentials import (
     DescribeUserScramCredentialsRequest,
 )
+from tests.kit.messages import set_configs
 from tests.sim.simulator.broker import Caller
 from tests.sim.simulator.cluster import PORT, simulate
 
@@ -79,7 +80,7 @@ def test_cordoning_is_in_force_with_its_response_and_a_controller_can_only_lift_
     async def story(cluster: SimCluster) -> None:
         async def cordon(node_id: int, value: str) -> int:
             values = {"cordoned.log.dirs": value}
-            request = request_for.set_configs(ResourceType.BROKER, str(BROKER), values)
+            request = set_configs(ResourceType.BROKER, str(BROKER), values)
             return int((await call(cluster, node_id, request)).responses[0].error_code)
 
         async def check(*, is_cordoned: bool) -> None:
@@ -106,7 +107,7 @@ def test_cordoning_is_in_force_with_its_response_and_a_controller_can_only_lift_
 def test_an_invalid_default_that_a_controller_has_stored_harms_nothing(invalid: str) -> None:
     async def story(cluster: SimCluster) -> None:
         async def set_default(node_id: int, key: str, value: str) -> None:
-            request = request_for.set_configs(ResourceType.BROKER, "", {key: value})
+            request = set_configs(ResourceType.BROKER, "", {key: value})
             assert not (await call(cluster, node_id, request)).responses[0].error_code
 
         await cluster.ready()

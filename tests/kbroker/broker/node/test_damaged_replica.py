@@ -3,8 +3,8 @@
 import pytest
 import trio
 
-from kbroker.compat.kit.waiting import until_async
 from kbroker.controller.image.parts import DAMAGED_DIRECTORY, LOST_DIRECTORY
+from tests.kit.trio_waiting import until_async
 
 from .damaged import (
     BIG,

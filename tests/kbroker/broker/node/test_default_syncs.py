@@ -7,12 +7,12 @@ import trio
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.kit.waiting import until_async
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import OffsetFetchResponse
 from kbroker.wire.messages.produce import ProduceResponse
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.cluster import simulate
 
 from . import damaged

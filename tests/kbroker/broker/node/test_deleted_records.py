@@ -7,9 +7,9 @@ import pytest
 
 from kbroker.client.admin.cluster_state import ElectionType
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import until_async
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.cluster import simulate
 
 from .damaged import A, B, filled, replica, run, start, state, stop, until

@@ -20,6 +20,7 @@ from kbroker.wire.messages.envelope import EnvelopeRequest, EnvelopeResponse
 from kbroker.wire.messages.metadata import MetadataRequest
 from tests.kbroker.broker.node.replicated import another
 from tests.kbroker.broker.node.several import NODES, leader, settings
+from tests.kit.messages import set_configs
 from tests.sim.simulator.cluster import simulate
 
 if TYPE_CHECKING:
@@ -70,7 +71,7 @@ def test_an_envelope_accepts_only_requests_that_brokers_forward_for_clients(
         alter_configs.AlterConfigsRequest(
             resources=[alter_configs.AlterConfigsResource(resource_type=ResourceType.BROKER)]
         ),
-        request_for.set_configs(ResourceType.BROKER, "", {}),
+        set_configs(ResourceType.BROKER, "", {}),
         describe_quorum.DescribeQuorumRequest(
             topics=[
                 describe_quorum.DescribeQuorumRequestTopicData(

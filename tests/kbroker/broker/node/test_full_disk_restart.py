@@ -7,12 +7,12 @@ import trio
 
 from kbroker.broker.node.errors import StartupError
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import until_async
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.disk.reserved_space import RESERVE_FILE, RESERVE_INODES
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from tests.kbroker.broker.log_dirs.two_dirs import OTHER, Admin, TwoDirs, create
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.broker import DATA
 
 RESERVE_BYTES = 256 * 1024

@@ -5,7 +5,6 @@ from collections import Counter
 from kbroker.client.admin.acls import creation_request
 from kbroker.common.security.acl import AclResource
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.waiting import until_async
 from kbroker.storage import file_names
 from kbroker.storage.record.any_format import batches
 from kbroker.storage.record.builder import NewRecord, build_batch
@@ -14,6 +13,7 @@ from kbroker.wire.messages.create_acls import CreateAclsResponse
 from kbroker.wire.messages.produce import ProduceResponse
 from tests.kbroker.security.authorization.authorizing_broker import AUTHORIZING, JAAS, acl
 from tests.kit.reading import read_to_end
+from tests.kit.trio_waiting import until_async
 
 from .damaged import (
     BIG,

@@ -23,6 +23,7 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
+from tests.kit.messages import set_configs
 from tests.sim.simulator.broker import DATA, Machine
 
 TOPIC, METRICS, GROUP = 2, 16, 32
@@ -48,7 +49,7 @@ async def describe(client, kind, name, keys=None):
 
 
 async def alter(client, kind, name, values, operation=ConfigOperation.SET):
-    request = request_for.set_configs(kind, name, values)
+    request = set_configs(kind, name, values)
     for each in request.resources[0].configs:
         each.config_operation = operation
     result = (await client.call(request, IncrementalAlterConfigsResponse, 1)).responses[0]

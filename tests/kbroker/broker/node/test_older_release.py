@@ -9,12 +9,12 @@ from kbroker.client.admin.cluster_state import update_features
 from kbroker.client.admin.topics import create_topic
 from kbroker.client.connection import NODE_CLIENT_ID
 from kbroker.common.releases.release import NEWEST
-from kbroker.compat.kit.waiting import until_async
 from kbroker.controller.features import levels_of
 from kbroker.controller.releases import release_levels
 from kbroker.wire import frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import UpgradeType
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.cluster import simulate
 from tests.sim.simulator.process import current
 

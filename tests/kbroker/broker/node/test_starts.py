@@ -6,7 +6,7 @@ import trio
 from kbroker.broker.log_dirs import assignments
 from kbroker.broker.log_dirs.store import LogStore
 from kbroker.client.admin import topics
-from kbroker.compat.kit.waiting import until_async
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.cluster import DATA, Observer, simulate
 
 from . import several

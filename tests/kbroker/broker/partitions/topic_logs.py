@@ -12,7 +12,6 @@ from kbroker.broker.log_dirs.maintenance import Maintenance
 from kbroker.broker.log_dirs.withdrawals import Withdrawals
 from kbroker.broker.node.publisher import Publisher
 from kbroker.broker.partitions.flusher import Flusher
-from kbroker.compat.kit.waiting import until_async
 from kbroker.config import BrokerConfig
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage.append_origin import Origin
@@ -28,6 +27,7 @@ from tests.kbroker.broker.broker_parts import (
 )
 from tests.kbroker.broker.cluster_image import NODE_ID, ClusterImage
 from tests.kbroker.broker.handlers.data_path import batch
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.disk import SimDisk
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from kbroker.broker.server.connection import Connection, Shared
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.broker.server.purgatory import Purgatory
 from kbroker.broker.server.readiness import Readiness
-from kbroker.compat.kit.frames import next_frame, receive_up_to, request_frame, sized
+from kbroker.compat.kit.frames import request_frame, sized
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.fetch import (
@@ -27,6 +27,7 @@ from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse, Topic
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord
 from tests.kbroker.broker.broker_parts import connection, new_services
 from tests.kbroker.broker.cluster_image import ClusterImage
+from tests.kit.streams import next_frame, receive_up_to
 from tests.sim.simulator.network import MemoryStream, link
 
 if TYPE_CHECKING:

@@ -9,13 +9,13 @@ from kbroker.broker.server.connection import Connection
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.common.security.principal import ANONYMOUS
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.frames import next_frame
 from kbroker.wire import codec
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceResponse
 from tests.kbroker.broker.broker_parts import connection
 from tests.kbroker.broker.cluster_image import NODE_ID
 from tests.kbroker.broker.handlers.data_path import DataPath, batch
 from tests.kbroker.broker.handlers.fetching import request, wanted
+from tests.kit.streams import next_frame
 from tests.sim.simulator.network import MemoryStream, link
 
 from .harness import REQUEST_BYTES_MAX, framed, new_shared

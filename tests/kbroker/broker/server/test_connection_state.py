@@ -17,8 +17,8 @@ from kbroker.broker.server.connection_state import (
     SENDING,
     State,
 )
-from kbroker.compat.kit.frames import next_frame
 from kbroker.wire.messages.fetch import FetchRequest
+from tests.kit.streams import next_frame
 from tests.sim.simulator.network import WINDOW_BYTES
 
 from .harness import Harness, framed, produce

@@ -14,6 +14,7 @@ from kbroker.wire.messages import describe_share_group_offsets as offsets
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.kbroker.broker.context import TrioClock
+from tests.kit.messages import set_configs
 from tests.sim.clients.share_session import ShareSession
 from tests.sim.simulator.broker import Caller, Machine
 
@@ -34,7 +35,7 @@ class ShareGroup:
 
     async def configure(self, values, kind=ResourceType.GROUP, name=None):
         name = self.name if name is None else name
-        response = await self.call(request_for.set_configs(kind, name, values))
+        response = await self.call(set_configs(kind, name, values))
         assert not response.responses[0].error_code
 
     async def beat(self, member="m", epoch=0):

@@ -5,7 +5,6 @@ import trio
 
 from kbroker.broker.coordinators.share.apis import INITIALIZE
 from kbroker.broker.partitions.partition import Partition
-from kbroker.compat.kit import request_for
 from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.topic import TOPIC_KEYS
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
@@ -15,6 +14,7 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindC
 from kbroker.wire.messages.initialize_share_group_state import PartitionData
 from tests.kbroker.broker.node.replicated import CONTROLLER, TOPIC, apart, create_on
 from tests.kbroker.broker.node.transacting import calling
+from tests.kit.messages import set_configs
 from tests.sim.clients.share_session import ACCEPT
 from tests.sim.simulator.broker import Machine
 from tests.sim.simulator.cluster import simulate
@@ -79,7 +79,7 @@ def test_every_share_group_config_with_an_effect_has_a_test():
 
 async def test_broker_minimums_and_maximums_bound_the_configs_of_a_share_group(autojump_clock):
     async def accepts(name, value):
-        request = request_for.set_configs(
+        request = set_configs(
             ResourceType.GROUP, "g", {f"share.{name}": str(value)}, validate_only=True
         )
         return not (await rig.call(request)).responses[0].error_code

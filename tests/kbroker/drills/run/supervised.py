@@ -1,9 +1,9 @@
 """A shell script under a supervisor."""
 
-from kbroker.compat.kit.waiting import until_async
 from kbroker.drills.run.services.environment import INSTANCE_VARIABLE, Launch
 from kbroker.drills.run.services.supervisor import Supervisor
 from kbroker.harness.control.link import plain_nursery
+from tests.kit.trio_waiting import until_async
 
 
 def launching(command, environment):

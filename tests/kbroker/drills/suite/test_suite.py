@@ -13,7 +13,7 @@ import trio
 from kbroker.client.errors import Disconnected
 from kbroker.common.inputs import TopicArgument, UserError
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.kit.waiting import comes_to, until_async
+from kbroker.compat.kit.waiting import comes_to
 from kbroker.drills.options import Options
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.drills.suite import command
@@ -36,6 +36,7 @@ from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, 
 from tests.kbroker.harness.control.clients import Clients, ask, send
 from tests.kit.processes import printing, processes_with, python
 from tests.kit.signals import needs_posix
+from tests.kit.trio_waiting import until_async
 
 OPTIONS = Options(command=["true"])
 USERS_SUITE = Path(__file__).with_name("users_suite.py")

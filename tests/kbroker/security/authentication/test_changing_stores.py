@@ -14,7 +14,6 @@ from kbroker.broker.node.security.authentication import NodeAuthentication
 from kbroker.client.connection import Connection
 from kbroker.client.errors import ClientError
 from kbroker.client.security import secured
-from kbroker.compat.kit import request_for
 from kbroker.security.authentication.sides import client_security
 from kbroker.security.authentication.tls.authority import Authority
 from kbroker.wire.messages.alter_configs import (
@@ -23,6 +22,7 @@ from kbroker.wire.messages.alter_configs import (
     AlterConfigsResponse,
 )
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
+from tests.kit.messages import set_configs
 from tests.sim.simulator.cluster import simulate
 
 from .certificates import Issued, ca, pem
@@ -40,7 +40,7 @@ DELETE = 1
 async def alter(connection, values, prefix="listener.name.in.", node_id=1):
     """Set the keys, or delete those with None. Return the error's message, or None."""
     texts = {prefix + key: value and str(value) for key, value in values.items()}
-    request = request_for.set_configs(4, str(node_id), texts)
+    request = set_configs(4, str(node_id), texts)
     for each in request.resources[0].configs:
         if each.value is None:
             each.config_operation = DELETE

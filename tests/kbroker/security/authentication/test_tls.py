@@ -11,7 +11,6 @@ import trio
 from kbroker.broker.node.errors import StartupError
 from kbroker.broker.server.tls import HANDSHAKE_TIMEOUT_S
 from kbroker.client.errors import AuthenticationFailed, ClientError
-from kbroker.compat.kit import request_for
 from kbroker.security.authentication.tls.authority import Authority
 from kbroker.wire import codec, frame
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
@@ -19,6 +18,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from tests.kbroker.broker.handlers.data_path import batch
+from tests.kit.messages import set_configs
 
 from .secured_broker import ADDRESS, CA, identity, login, principal_name, running
 
@@ -136,7 +136,7 @@ async def test_a_stalled_tls_handshake_does_not_block_other_clients_and_times_ou
 
 async def set_key(connection, key, value):
     response = await connection.ask(
-        request_for.set_configs(4, "1", {f"listener.name.in.{key}": str(value)}),
+        set_configs(4, "1", {f"listener.name.in.{key}": str(value)}),
         IncrementalAlterConfigsResponse,
     )
     return response.responses[0].error_message

@@ -15,12 +15,13 @@ import trio.testing
 from priority import TooManyStreamsError
 from starlette.responses import Response
 
-from kbroker.compat.kit.waiting import TIMEOUT_S, until_async
+from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.services.web import connection_quota
 from kbroker.services.web.connection import KEEP_ALIVE_S, SEND_TIMEOUT_S, STREAMS_GUARANTEED
 from kbroker.services.web.guards import PENDING_MAX, REQUESTS_MAX, Guarded
 from kbroker.services.web.send_order import RoundRobin
 from kbroker.services.web.server import WebServer
+from tests.kit.trio_waiting import until_async
 
 from .odd_requests import SERVE, TOKENS, send_round
 from .serving import started

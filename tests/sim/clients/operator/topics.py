@@ -19,6 +19,7 @@ from kbroker.wire.messages import alter_replica_log_dirs as log_dirs
 from kbroker.wire.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest
+from tests.kit.messages import set_configs
 from tests.sim.checks.model import Violation
 from tests.sim.clients.common import TryAgain, call
 from tests.sim.simulator.cluster import BEGAN_MS, PORT
@@ -89,7 +90,7 @@ class Topics:
         known.request(RENEWED, self._adapted({}))
         await self._create(RENEWED, self._adapted({}))
         rate = {MOVE_RATE: self._rng.choice(("20", "100", "1000000"))}  # a slow move meets faults
-        await demand_of_any(context, request_for.set_configs(ResourceType.BROKER, "", rate))
+        await demand_of_any(context, set_configs(ResourceType.BROKER, "", rate))
         return configs["cleanup.policy"]
 
     async def _create(self, topic: str, configs: dict[str, str]) -> None:
@@ -114,7 +115,7 @@ class Topics:
 
     async def _change_configs(self) -> None:
         context, configs = self._context, self._new_configs()
-        request = request_for.set_configs(ResourceType.TOPIC, TOPIC, configs)
+        request = set_configs(ResourceType.TOPIC, TOPIC, configs)
         if self._rng.random() < 0.3:  # as old tools do
             values = [alter.AlterableConfig(name=k, value=v) for k, v in configs.items()]
             resource = alter.AlterConfigsResource(ResourceType.TOPIC, TOPIC, values)

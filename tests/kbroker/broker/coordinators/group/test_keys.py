@@ -2,11 +2,11 @@
 
 import pytest
 
-from kbroker.compat.kit import request_for
 from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages import incremental_alter_configs as configs
 from tests.kbroker.broker.context import TrioClock
+from tests.kit.messages import set_configs
 from tests.sim.simulator.broker import Machine
 
 RANGES = {
@@ -62,9 +62,7 @@ async def test_broker_minimums_and_maximums_bound_consumer_and_streams_group_con
     autojump_clock, prefix
 ):
     async def accepts(name, value):
-        request = request_for.set_configs(
-            ResourceType.GROUP, "g", {name: str(value)}, validate_only=True
-        )
+        request = set_configs(ResourceType.GROUP, "g", {name: str(value)}, validate_only=True)
         response = await client.call(request, configs.IncrementalAlterConfigsResponse, 1)
         return not response.responses[0].error_code
 

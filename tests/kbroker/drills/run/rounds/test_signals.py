@@ -6,10 +6,10 @@ import sys
 
 import pytest
 
-from kbroker.compat.kit.waiting import until_async
 from kbroker.system.groups import posix as module
 from tests.kbroker.drills.run.supervised import Supervised
 from tests.kit.processes import processes
+from tests.kit.trio_waiting import until_async
 
 # It prints how many signals it got, and what became of its worker.
 POOL = """

@@ -4,10 +4,10 @@ import pytest
 import trio.testing
 
 from kbroker.common.inputs import UserError
-from kbroker.compat.kit.waiting import until_async
 from kbroker.drills.run.services.supervisor import OUTPUT_BYTES_MAX, Supervisor
 from tests.kbroker.drills.run.supervised import Supervised, launching
 from tests.kit.processes import processes
+from tests.kit.trio_waiting import until_async
 
 FOR_EVER = "while :; do sleep 0.05; done"
 

@@ -3,7 +3,6 @@ from functools import partial
 import pytest
 import trio
 
-from kbroker.compat.kit.waiting import until_async
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.judge.compare.ledger import Page
 from kbroker.drills.processes import Ran
@@ -11,6 +10,7 @@ from kbroker.drills.run.system import feeding
 from kbroker.drills.run.system.feeding import CommandFeeder, TopicFeeder
 from kbroker.drills.seed.inputs import Input
 from tests.kbroker.drills.samples import copy_of, given, page_with
+from tests.kit.trio_waiting import until_async
 
 
 @pytest.mark.parametrize(
