@@ -46,6 +46,13 @@ def placed(topic: CreatableTopic) -> CreatableTopic:
     return topic
 
 
+def endpoints(broker: Broker) -> dict[int, tuple[str, int]]:
+    """Return the host and port of each broker in Metadata, by node id."""
+    with RawClient(broker.host, broker.port) as raw:
+        found = raw.ask(request_for.metadata(), Prefer(12), MetadataResponse).brokers
+    return {one.node_id: (one.host, one.port) for one in found}
+
+
 def await_everywhere(broker: Broker, topic: str) -> None:
     """Wait until each broker of a larger cluster knows a new topic, since a client may ask any."""
     if home_node() is None:
@@ -56,8 +63,8 @@ def await_everywhere(broker: Broker, topic: str) -> None:
         with RawClient(host, port) as raw:
             return raw.ask(request, Prefer(12), MetadataResponse)
 
-    for node in ask(broker.host, broker.port).brokers:
-        read_until(partial(ask, node.host, node.port), lambda found: found.topics[0].partitions)
+    for host, port in endpoints(broker).values():
+        read_until(partial(ask, host, port), lambda found: found.topics[0].partitions)
 
 
 def first_coordinated(broker: Broker, names: Iterator[str], *kinds: int) -> str:

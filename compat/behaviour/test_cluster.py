@@ -15,7 +15,6 @@ from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, Descr
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:
-    from kbroker.compat.brokers import Broker
     from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(29)]
@@ -27,18 +26,18 @@ NOT_ASKED = -(2**31)
 
 @pytest.mark.parametrize("version", versions(DescribeClusterRequest))
 @pytest.mark.shows("Metadata.cluster_id")
-@pytest.mark.marked(Sees.OTHER_BROKERS, Sees.RACK)
+@pytest.mark.marked(Sees.RACK)
 def test_describe_cluster_returns_the_same_cluster_id_and_broker_as_metadata(
-    raw: RawClient, broker: Broker, version: int
+    raw: RawClient, version: int
 ) -> None:
     response = raw.ask(DescribeClusterRequest(), version, DescribeClusterResponse)
     assert_none(response.error_code)
     metadata = raw.ask(MetadataRequest(topics=[]), Prefer(12), MetadataResponse)
     assert response.cluster_id == metadata.cluster_id
     assert len(response.cluster_id) == 22
-    (node,) = response.brokers
-    assert (node.host, node.port, node.rack) == (broker.host, broker.port, None)
-    assert node.broker_id == metadata.brokers[0].node_id == response.controller_id
+    found = sorted((one.broker_id, one.host, one.port, one.rack) for one in response.brokers)
+    assert found == sorted((one.node_id, one.host, one.port, None) for one in metadata.brokers)
+    assert response.controller_id in [one.node_id for one in metadata.brokers]
     assert response.cluster_authorized_operations == NOT_ASKED
 
 

@@ -19,6 +19,7 @@ from kbroker.compat.behaviour.topic_requests import assert_none
 from kbroker.compat.behaviour.transactions import coordinate_transactions, init_producer_id, retried
 from kbroker.compat.kit.producers import TRANSACTION
 from kbroker.compat.marks import Sees
+from kbroker.compat.placing import endpoints
 from kbroker.compat.served import Prefer
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 
@@ -44,12 +45,12 @@ def test_old_find_coordinator_versions_find_a_transaction_coordinator(
         lambda: raw.ask(request, version, FindCoordinatorResponse), lambda one: one.error_code
     )
     assert_none(found.error_code)
-    assert (found.node_id >= 0, found.port > 0, bool(found.host)) == (True, True, True)
+    assert (found.host, found.port) == endpoints(broker).get(found.node_id)
 
 
 @pytest.mark.parametrize("version", range(4, 7))
 def test_batched_find_coordinator_finds_several_transaction_coordinators(
-    raw: RawClient, unique: Callable[[str], str], version: int
+    raw: RawClient, broker: Broker, unique: Callable[[str], str], version: int
 ) -> None:
     names = [unique("transactional") for _ in range(5)]
     for name in names:
@@ -57,7 +58,7 @@ def test_batched_find_coordinator_finds_several_transaction_coordinators(
     request = FindCoordinatorRequest(key_type=TRANSACTION, coordinator_keys=names)
     found = raw.ask(request, version, FindCoordinatorResponse).coordinators
     assert [(one.key, one.error_code) for one in found] == [(name, 0) for name in names]
-    assert all(one.node_id >= 0 and one.port > 0 and one.host for one in found)
+    assert {(one.node_id, (one.host, one.port)) for one in found} <= endpoints(broker).items()
 
 
 def test_a_transactional_id_does_not_disturb_a_group_of_the_same_name(

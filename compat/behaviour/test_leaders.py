@@ -21,32 +21,33 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.placing import endpoints
 from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import CreateTopicsResponse
 from kbroker.wire.messages.fetch import FetchResponse
-from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse, MetadataResponseBroker
 from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+    from kbroker.compat.brokers import Broker
+
+    Endpoints = dict[int, tuple[str, int]]
+
 pytestmark = pytest.mark.item(31)
 
 
 @pytest.fixture
-def brokers(raw: RawClient) -> dict[int, MetadataResponseBroker]:
-    found = raw.ask(MetadataRequest(topics=[]), Prefer(12), MetadataResponse).brokers
-    if len(found) < 2:
+def brokers(broker: Broker) -> Endpoints:
+    if len(found := endpoints(broker)) < 2:
         pytest.skip("needs a cluster of several brokers")
-    return {one.node_id: one for one in found}
+    return found
 
 
 @pytest.fixture
-def topic(
-    raw: RawClient, brokers: dict[int, MetadataResponseBroker], unique: Callable[[str], str]
-) -> str:
+def topic(raw: RawClient, brokers: Endpoints, unique: Callable[[str], str]) -> str:
     """Create a topic with one replica, so that the other brokers do not host it."""
     assert len(brokers) > 1
     name = unique("led")
@@ -75,52 +76,35 @@ def leader(raw: RawClient, topic: str) -> tuple[int, int]:
 
 
 @pytest.fixture
-def other(
-    brokers: dict[int, MetadataResponseBroker], topic: str, leader: tuple[int, int]
-) -> Iterator[RawClient]:
+def other(brokers: Endpoints, topic: str, leader: tuple[int, int]) -> Iterator[RawClient]:
     """Connect to a broker that is not the leader, once it knows the topic."""
-    one = next(one for one in brokers.values() if one.node_id != leader[0])
-    with RawClient(one.host, one.port) as client:
+    with RawClient(*next(brokers[one] for one in brokers if one != leader[0])) as client:
         refused = ErrorCode.NOT_LEADER_OR_FOLLOWER
         comes_to(lambda: ErrorCode(list_offset(client, topic, LATEST).error_code), refused)
         yield client
 
 
-def address(broker: MetadataResponseBroker) -> tuple[int, str, int]:
-    return broker.node_id, broker.host, broker.port
-
-
 @pytest.mark.parametrize("version", versions(ProduceRequest, 10, 12))
 def test_a_produce_to_a_non_leader_returns_the_current_leader_and_its_endpoint(
-    other: RawClient,
-    brokers: dict[int, MetadataResponseBroker],
-    topic: str,
-    leader: tuple[int, int],
-    version: int,
+    other: RawClient, brokers: Endpoints, topic: str, leader: tuple[int, int], version: int
 ) -> None:
     answer = other.ask(request_for.produce(topic, batch(b"v")), version, ProduceResponse)
     partition = answer.responses[0].partition_responses[0]
     assert_error(partition.error_code, ErrorCode.NOT_LEADER_OR_FOLLOWER)
     hint = partition.current_leader
     assert (hint.leader_id, hint.leader_epoch) == leader
-    assert [(one.node_id, one.host, one.port) for one in answer.node_endpoints] == [
-        address(brokers[leader[0]])
-    ]
+    found = [(one.node_id, one.host, one.port) for one in answer.node_endpoints]
+    assert found == [(leader[0], *brokers[leader[0]])]
 
 
 @pytest.mark.parametrize("version", range(16, 18))
 def test_a_fetch_from_a_non_leader_returns_the_current_leader_and_its_endpoint(
-    other: RawClient,
-    brokers: dict[int, MetadataResponseBroker],
-    topic_id: bytes,
-    leader: tuple[int, int],
-    version: int,
+    other: RawClient, brokers: Endpoints, topic_id: bytes, leader: tuple[int, int], version: int
 ) -> None:
     answer = other.ask(fetch_request(topic_id, 0), version, FetchResponse)
     partition = answer.responses[0].partitions[0]
     assert_error(partition.error_code, ErrorCode.NOT_LEADER_OR_FOLLOWER)
     hint = partition.current_leader
     assert (hint.leader_id, hint.leader_epoch) == leader
-    assert [(one.node_id, one.host, one.port) for one in answer.node_endpoints] == [
-        address(brokers[leader[0]])
-    ]
+    found = [(one.node_id, one.host, one.port) for one in answer.node_endpoints]
+    assert found == [(leader[0], *brokers[leader[0]])]

@@ -19,6 +19,7 @@ from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.marks import Needs, Sees
+from kbroker.compat.placing import endpoints, is_elsewhere
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
@@ -53,6 +54,7 @@ from kbroker.wire.messages.produce import ProduceRequest
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.compat.brokers import Broker
     from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(28)]
@@ -322,9 +324,8 @@ def test_metadata_auto_creates_a_requested_topic_with_a_valid_name(
 
 
 @pytest.mark.parametrize("version", versions(MetadataRequest))
-@pytest.mark.marked(Sees.OTHER_BROKERS)
 def test_every_metadata_version_describes_the_requested_topics(
-    raw: RawClient, unique: Callable[[str], str], version: int
+    raw: RawClient, broker: Broker, unique: Callable[[str], str], version: int
 ) -> None:
     name, absent = unique("described"), unique("absent")
     topic_id = make_topic(raw, name, 2)
@@ -333,17 +334,19 @@ def test_every_metadata_version_describes_the_requested_topics(
         asked.append(MetadataRequestTopic(name=absent))
     request = MetadataRequest(topics=asked, allow_auto_topic_creation=version < 4)
     response = raw.ask(request, version, MetadataResponse)
-    (broker,) = response.brokers
+    nodes = endpoints(broker)
+    assert {one.node_id: (one.host, one.port) for one in response.brokers} == nodes
+    (home,) = (one for one in nodes if not is_elsewhere(one))
     found = {topic.name: topic for topic in response.topics}
     assert found[name].topic_id == (topic_id if version >= 10 else ZERO_UUID)
     assert [
         (p.partition_index, p.leader_id, p.replica_nodes, p.isr_nodes)
         for p in sorted(found[name].partitions, key=lambda p: p.partition_index)
-    ] == [(i, broker.node_id, [broker.node_id], [broker.node_id]) for i in range(2)]
+    ] == [(i, home, [home], [home]) for i in range(2)]
     assert {p.leader_epoch for p in found[name].partitions} == {0 if version >= 7 else -1}
     if version >= 4:
         assert_error(found[absent].error_code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    assert (response.controller_id == broker.node_id) == (version >= 1)
+    assert (response.controller_id in nodes) == (version >= 1)
     assert bool(response.cluster_id) == (version >= 2)
     # All topics: an empty list in version 0, null later.
     request = MetadataRequest(topics=None if version else [])

@@ -11,6 +11,7 @@ from kbroker.compat import login
 from kbroker.compat.clients.records import Position
 from kbroker.compat.kit.waiting import comes_to_asyncio
 from kbroker.compat.marks import Needs, Sees
+from kbroker.compat.placing import endpoints
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -86,12 +87,11 @@ def test_aiokafka_describes_topic_configs(broker: Broker, new_topic: Callable[..
 
 
 @pytest.mark.shows("DescribeCluster", "DescribeCluster.controller_id", "Metadata.brokers")
-@pytest.mark.marked(Sees.OTHER_BROKERS)
 def test_aiokafka_describes_the_cluster(broker: Broker) -> None:
     async def work(admin: Any) -> None:
         cluster = await admin.describe_cluster()
         found = [(one["host"], one["port"]) for one in cluster["brokers"]]
-        assert found == [(broker.host, broker.port)]
+        assert sorted(found) == sorted(endpoints(broker).values())
 
     run(broker, work)
 

@@ -10,6 +10,7 @@ from kbroker.compat import login
 from kbroker.compat.clients.records import Position
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.marks import Needs, Newer, Sees
+from kbroker.compat.placing import endpoints
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -51,7 +52,7 @@ def test_kafka_python_creates_describes_and_deletes_topics(
     comes_to(lambda: {one, two} & set(admin.list_topics()), set())
 
 
-@pytest.mark.marked(Sees.OTHER_BROKERS, Needs.DELETION)
+@pytest.mark.marked(Needs.DELETION)
 def test_invalid_admin_requests_raise_kafkas_errors(
     admin: Any, unique: Callable[[str], str]
 ) -> None:
@@ -64,7 +65,7 @@ def test_invalid_admin_requests_raise_kafkas_errors(
     with pytest.raises(errors.InvalidTopicError):
         admin.create_topics([unique("no/slash")])
     with pytest.raises(errors.InvalidReplicationFactorError):
-        admin.create_topics({unique("rf"): {"replication_factor": 7}})
+        admin.create_topics({unique("rf"): {"replication_factor": 1000}})
     with pytest.raises(errors.InvalidPartitionsError):
         admin.create_topics({unique("zero"): {"num_partitions": 0}})
     with pytest.raises(errors.InvalidConfigurationError):
@@ -119,12 +120,12 @@ def test_alters_configs_incrementally(admin: Any, new_topic: Callable[..., str])
 
 
 @pytest.mark.shows("DescribeCluster", "DescribeCluster.controller_id", "Metadata.brokers")
-@pytest.mark.marked(Newer.ENDPOINT_TYPES, Sees.OTHER_BROKERS)
+@pytest.mark.marked(Newer.ENDPOINT_TYPES)
 def test_kafka_python_describes_the_cluster(admin: Any, broker: Broker) -> None:
     cluster = admin.describe_cluster()
     assert cluster["cluster_id"]
-    assert [(b["host"], b["port"]) for b in cluster["brokers"]] == [(broker.host, broker.port)]
-    assert cluster["controller_id"] == cluster["brokers"][0]["broker_id"]
+    assert {b["broker_id"]: (b["host"], b["port"]) for b in cluster["brokers"]} == endpoints(broker)
+    assert cluster["controller_id"] in endpoints(broker)
 
 
 @pytest.mark.shows("ListGroups", "DescribeGroups", "DeleteGroups")

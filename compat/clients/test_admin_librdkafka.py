@@ -24,6 +24,7 @@ from kbroker.compat import login
 from kbroker.compat.clients.records import Position, sample_records
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.marks import Needs, Sees
+from kbroker.compat.placing import endpoints
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -121,11 +122,10 @@ def test_alters_configs_incrementally(admin: AdminClient, new_topic: Callable[..
 
 
 @pytest.mark.shows("DescribeCluster", "DescribeCluster.controller_id", "Metadata.brokers")
-@pytest.mark.marked(Sees.OTHER_BROKERS)
 def test_librdkafka_describes_the_cluster(admin: AdminClient, broker: Broker) -> None:
     cluster = admin.describe_cluster(request_timeout=TIMEOUT_S).result(TIMEOUT_S)
     assert cluster.cluster_id
-    assert [(node.host, node.port) for node in cluster.nodes] == [(broker.host, broker.port)]
+    assert {node.id: (node.host, node.port) for node in cluster.nodes} == endpoints(broker)
 
 
 @pytest.mark.shows("ListGroups", "DescribeGroups", "DeleteGroups")

@@ -65,7 +65,7 @@ SEE_SETTINGS: dict[str, Subjects] = {
     r"log\.message\.timestamp\.after": (Sees.FUTURE_TIMESTAMPS,),
     r"log\.message\.timestamp\.(?!after)|message\.max\.bytes": (*RECORDS, Sees.FUTURE_TIMESTAMPS),
     r"compression\.type|log\.cleanup\.policy": (*RECORDS, "Fetch", "DescribeProducers", TEST),
-    r"num\.partitions|default\.replication": (Sees.TOPIC_DEFAULTS, "CreateTopics"),
+    r"num\.partitions|default\.replication": (Sees.TOPIC_DEFAULTS,),
     r"offsets\.topic\.num": (Sees.OFFSETS_TOPIC,),
     r"log\.(?!retention\.check)|message\.max|min\.in|unclean": (Sees.CONFIGS,),
 }

@@ -25,6 +25,9 @@ LINE_BYTES_MAX = 1 << 16  # a longer line counts as several
 FIRST_LINES, LAST_LINES, CHARACTERS_SHOWN = 12, 5, 300
 LATE_S = 0.05  # a broker may print after it has responded, or closed the connection
 DRAIN_S = 1.0  # for the end of the output, which a process that is left behind may keep open
+COLOUR = re.compile(r"\x1b\[[\d;]*m")
+# Of more than LAST_LINES lines, only these are shown, if there are any. A trace is indented.
+TROUBLE = re.compile(r"(?i)clos|err|fail|warn|fatal|panic|except|invalid|cannot|^\s|^[EW]\d{4} ")
 PASSWORD = r"""(?i:((?:password|secret)[\w.-]{0,40}["']? ?[=:] ?)(?:"[^"]*"|'[^']*'|\S+))"""
 
 
@@ -61,7 +64,9 @@ class Output:
         for check in run.checks:
             for index, one in enumerate(check.differences):
                 if one.during and (lines := self.between(one.during[0], one.during[1] + LATE_S)):
-                    shown = both_ends(list(dict.fromkeys(lines)), CHARACTERS_SHOWN)
+                    if len(lines := list(dict.fromkeys(lines))) > LAST_LINES:
+                        lines = list(filter(TROUBLE.search, lines)) or lines
+                    shown = both_ends(lines, CHARACTERS_SHOWN)
                     check.differences[index] = replace(one, output=tuple(shown))
         if not self._lines:
             return
@@ -78,7 +83,7 @@ class Output:
     def _read(self, descriptor: int) -> None:
         with open(descriptor, "rb") as file:
             while line := file.readline(LINE_BYTES_MAX):
-                text = line.decode(errors="replace").rstrip("\r\n")
+                text = COLOUR.sub("", line.decode(errors="replace").rstrip("\r\n"))
                 for secret in self._known:
                     text = text.replace(secret, "[hidden]")
                 self._lines.append((time.monotonic(), re.sub(PASSWORD, r"\1[hidden]", text)))

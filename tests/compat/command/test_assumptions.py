@@ -118,7 +118,7 @@ def test_another_node_id_excuses_only_the_descriptions_of_a_broker():
         ("log.message.timestamp.after.max.ms", "behaviour.produce_limits/test_a_timestamp_too_far"),
         ("compression.type", FETCH),
         ("log.cleanup.policy", "behaviour.topics/test_a_recreated_topic"),
-        ("num.partitions", STEP("CreateTopics")),
+        ("num.partitions", "behaviour.topics/test_partitions_and_replication_factor_of_minus_one"),
         ("default.replication.factor", "metadata.auto_created/Metadata/v12"),
         ("log.retention.hours", "behaviour.configs/test_validate_only"),
         ("unclean.leader.election.enable", "clients.admin_librdkafka/test_alters_configs"),
@@ -136,9 +136,12 @@ def test_a_changed_setting_excuses_only_the_checks_that_see_it(setting, name):
     ("broker", "name"),
     [
         ({"settings": {"num.partitions": "2"}}, "behaviour.topics/test_validate_only"),
+        ({"settings": {"num.partitions": "2"}}, "topics.created/CreateTopics/v4"),
         ({"settings": {"num.partitions": "2"}}, "fetch.wrong_topics/Fetch/v12"),
         ({"settings": {"message.max.bytes": "2"}}, TEST),  # its last request is a Produce
         ({"nodes": TWO_NODES}, "behaviour.topics/test_validate_only"),
+        ({"nodes": TWO_NODES}, "behaviour.topics/test_every_metadata_version"),
+        ({"nodes": TWO_NODES}, "clients.admin_aiokafka/test_aiokafka_describes_the_cluster"),
         ({"nodes": TWO_NODES}, "topics.more_partitions/CreatePartitions/v3"),
     ],
 )
@@ -159,7 +162,8 @@ def test_the_defaults_of_kbroker_run_excuse_no_ordinary_produce_fetch_or_offset(
 
 
 def test_a_setting_that_repeats_the_default_excuses_no_behaviour():
-    assert exemption(doubts({"num.partitions": "1"}), STEP("CreateTopics"), OFFSET) == ""
+    name = "metadata.auto_created/Metadata/v12"
+    assert exemption(doubts({"num.partitions": "1"}), name, OFFSET) == ""
 
 
 @pytest.mark.parametrize(
@@ -223,14 +227,7 @@ def test_a_check_that_needs_one_broker_does_not_start_in_a_cluster(name):
     assert doubts(nodes=TWO_NODES, is_disposable=True).against(marks_of(name)) == ONE_BROKER
 
 
-@pytest.mark.parametrize(
-    "name",
-    [
-        STEP("DescribeQuorum"),
-        "behaviour.topics/test_every_metadata_version",
-        "clients.admin_aiokafka/test_aiokafka_describes_the_cluster",
-    ],
-)
+@pytest.mark.parametrize("name", [STEP("DescribeQuorum"), "cordoned.everywhere/CreateTopics/v7"])
 def test_a_check_that_sees_other_brokers_runs_in_a_cluster_and_is_excused(name):
     found = doubts(nodes=TWO_NODES)
     assert (found.against(marks_of(name)), exemption(found, name, OFFSET)) == ("", ONE_BROKER)

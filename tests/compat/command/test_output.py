@@ -1,5 +1,6 @@
 """A started broker's output is kept within bounds, and without passwords."""
 
+import math
 import tempfile
 
 import pytest
@@ -36,6 +37,7 @@ def _patient_drain(monkeypatch):
         (b"key line two", "key [hidden]"),
         (b"ssl.key.password = abc next", "ssl.key.password = [hidden] next"),
         (b'{"Client_Secret": "a b", "n": 1}', '{"Client_Secret": [hidden], "n": 1}'),
+        (b"\x1b[3mpassword\x1b[0m\x1b[2m=\x1b[0mabc", "password=[hidden]"),
         (b"wrong password for \xff\r", "wrong password for \ufffd"),
     ],
 )
@@ -49,6 +51,20 @@ def test_the_oldest_lines_are_dropped_at_a_limit_and_the_note_says_so(monkeypatc
     printed(b"1\n2\n3\n", b"4\n5\n6").add_to(run := run_with(), path := tmp_path / "log")
     assert path.read_text() == "3\n4\n5\n6\n"
     assert run.notes == [f"The broker's output is in {path}, without its first 2 lines."]
+
+
+ROUTINE = [f"INFO served request {number}" for number in range(6)]
+REASON = ["conn.go:12: closing the connection", "\tat fetch.go:34"]
+
+
+@pytest.mark.parametrize(
+    ("lines", "shown"),
+    [(REASON + ROUTINE, REASON), (ROUTINE, ROUTINE), (REASON + ROUTINE[:3], REASON + ROUTINE[:3])],
+)
+def test_routine_lines_do_not_crowd_out_a_reason(tmp_path, lines, shown):
+    run = run_with(Difference(step="", during=(0, math.inf)))
+    printed("\n".join(lines).encode()).add_to(run, tmp_path / "log")
+    assert list(run.checks[0].differences[0].output) == shown
 
 
 def test_a_run_without_a_report_keeps_the_log_in_a_temporary_file(monkeypatch, tmp_path):

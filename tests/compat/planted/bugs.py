@@ -335,3 +335,30 @@ def a_producers_leader_hint_bypasses_the_proxy(call):
 @bug("Fetch", "made up", CLIENTS, "a fetch from a non leader")
 def a_consumers_leader_hint_bypasses_the_proxy(call):
     yield from a_producers_leader_hint_bypasses_the_proxy(call)
+
+
+@bug("DescribeCluster", "made up", CLIENTS, "describe cluster returns|describes the cluster")
+def a_cluster_is_described_with_one_broker(call):
+    yield
+    call.response.brokers = [one for one in call.response.brokers if one.broker_id == 3]
+
+
+@bug("Metadata", "made up", CLIENTS, "every metadata version")
+def old_metadata_lists_one_broker(call):
+    yield
+    if call.version < 4:
+        call.response.brokers = [one for one in call.response.brokers if one.node_id == 3]
+
+
+@bug("FindCoordinator", "made up", CLIENTS, "find a transaction coordinator")
+def a_transaction_coordinator_bypasses_the_proxy(call):
+    yield
+    if call.request.key_type == 1 and call.version < 4 and not call.response.error_code:
+        call.response.port = call.memory["own ports"][call.response.node_id]
+
+
+@bug("CreateTopics", "made up", CLIENTS, "invalid admin requests")
+def a_topic_gets_fewer_replicas_than_were_asked_for(call):
+    for topic in call.request.topics:
+        topic.replication_factor = min(topic.replication_factor, 3)
+    yield

@@ -41,7 +41,21 @@ RARE = {
     "a_producer_without_max_timestamps_is_forgotten": ("behaviour.duplicates",),
     "assignments_must_be_those_of_consumers": ("behaviour.groups", "groups.lone_members"),
 }
-TOGETHER = [name for name in BUGS if name not in (NEEDS_DISPOSABLE, *HINTS, *ALONE, *RARE)]
+# These are planted in a cluster, where the test of each sees the other brokers.
+OF_CLUSTERS = {
+    "a_cluster_is_described_with_one_broker": (
+        "behaviour.cluster/test_describe_cluster_returns_the_same_cluster_id_and_broker_as_metadata"
+    ),
+    "old_metadata_lists_one_broker": (
+        "behaviour.topics/test_every_metadata_version_describes_the_requested_topics"
+    ),
+    "a_transaction_coordinator_bypasses_the_proxy": "behaviour.coordinators",
+    "a_topic_gets_fewer_replicas_than_were_asked_for": (
+        "clients.admin_kafka_python/test_invalid_admin_requests_raise_kafkas_errors"
+    ),
+}
+APART = (NEEDS_DISPOSABLE, *HINTS, *ALONE, *RARE, *OF_CLUSTERS)
+TOGETHER = [name for name in BUGS if name not in APART]
 
 
 @pytest.fixture
@@ -127,6 +141,11 @@ def test_no_excuse_of_a_cluster_hides_one_of_many_bugs(causes_of):
 @pytest.mark.full
 def test_leader_hints_that_bypass_a_proxy_fail_the_run(causes_of):
     causes_of(HINTS, {}, *checks("behaviour.leaders"), is_cluster=True)
+
+
+@pytest.mark.full
+def test_a_test_that_sees_the_other_brokers_is_judged(causes_of):
+    causes_of(OF_CLUSTERS, {}, *checks(*OF_CLUSTERS.values()), is_cluster=True)
 
 
 @pytest.mark.full
