@@ -84,3 +84,10 @@ def test_a_report_shows_no_foreign_names_from_the_log():
     run = run_with(Difference(step="", output=("rolled orders-0 for billing. reorders",)))
     redact(run, [], {"orders", "billing"})
     assert run.checks[0].differences[0].output == ("rolled [foreign] for [foreign]. reorders",)
+
+
+@pytest.mark.parametrize(("after_s", "shown"), [(0.01, ("why",)), (1, ())])
+def test_a_line_just_after_the_response_is_shown(monkeypatch, tmp_path, after_s, shown):
+    monkeypatch.setattr(output.time, "monotonic", lambda: 2 + after_s)
+    printed(b"why").add_to(run := run_with(Difference(step="", during=(1, 2))), tmp_path / "log")
+    assert run.checks[0].differences[0].output == shown

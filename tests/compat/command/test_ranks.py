@@ -328,3 +328,11 @@ def test_unknown_topics_before_the_known_ones_are_another_order_and_no_other_err
     parts = [[code, {name: {"name": name, "error_code": code}}] for name, code in codes.items()]
     found = titles("Metadata", {"topics": parts}, {"topics": parts[::-1]})
     assert found == {"Metadata: topics in another order"}
+
+
+def test_two_topics_without_an_id_are_not_taken_for_the_same_one():
+    def refused(name, code):
+        return {"topics": {name: {"name": name, "topic_id": "0" * 32, "error_code": code}}}
+
+    both = refused("a", "UNKNOWN_TOPIC_OR_PARTITION"), refused("b", "INVALID_TOPIC_EXCEPTION")
+    assert not [title for title in titles("Metadata", *both) if "instead of" in title]
