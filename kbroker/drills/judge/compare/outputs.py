@@ -12,7 +12,7 @@ import re
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
-from kbroker.common.text import cut, printable
+from kbroker.common.text import cut, printable, text_decoder
 from kbroker.drills.seed.ids import is_binary
 
 if TYPE_CHECKING:
@@ -87,8 +87,11 @@ def place_name(source: str) -> str:
 
 
 def parse_lines(printed: bytes, source: str = LINES) -> list[Output]:
-    """Split the output of `--results` into results. Bytes that are not UTF-8 are escaped."""
-    text = printed.decode(errors="backslashreplace")
+    """Split the output of `--results` into results. Bytes that are not text are escaped."""
+    text = text_decoder("utf-8", "backslashreplace").decode(printed, final=True)
+    # A stored record can begin with the bytes of a mark. The line ends then show that it is none.
+    if b"\n" in printed and "\n" not in text:
+        text = printed.decode(errors="backslashreplace")
     # Files that were joined with cat have a byte order mark at the start of each.
     lines = (each.strip(" \t\ufeff") for each in re.split(r"\r\n?|\n", text))
     return [

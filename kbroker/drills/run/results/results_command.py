@@ -74,7 +74,8 @@ class Lines:
     def _take(self, source: str, printed: bytes) -> None:
         before, self._printed[source] = self._printed[source], printed
         # Most commands only append. Parsing just the new lines keeps late rounds as cheap as early.
-        if before.endswith(b"\n") and printed.startswith(before):
+        # UTF-16 is parsed whole, since new lines lack its byte order mark.
+        if before.endswith(b"\n") and not before.endswith(b"\0\n") and printed.startswith(before):
             for each in parse_lines(printed[len(before) :], source):
                 self._ledger.add(each)
         else:

@@ -21,6 +21,8 @@ from tests.kbroker.drills.samples import lines, record
         "\n  a,é \t\n\n \nb,2\n\n".encode(),
         "a,é\r\nb,2\r\n".encode("utf-8-sig"),
         "a,é\n".encode("utf-8-sig") + "b,2\n".encode("utf-8-sig"),
+        "a,é\r\nb,2\r\n".encode("utf-16"),
+        "\ufeffa,é\nb,2\n".encode("utf-16-be"),
         "-----+----\n a,é\n b,2\n(2 rows)\n\n".encode(),
     ],
 )

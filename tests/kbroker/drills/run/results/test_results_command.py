@@ -15,13 +15,14 @@ class Tables:
 
     def __init__(self):
         self.texts = dict.fromkeys(SOURCES, "id\n")
+        self.encoding = "utf-8"
         ledger = Ledger(None)
         self.page = ledger.open_page(page_with([]))
         self.lines = Lines(ledger, {each: Script(each, {}) for each in SOURCES})
 
     async def run_shell(self, command, environment, limit_s):
         text = self.texts[command]
-        return (b"", "failed", 1) if text is None else (text.encode(), None, 0)
+        return (b"", "failed", 1) if text is None else (text.encode(self.encoding), None, 0)
 
     async def read(self, *texts):
         self.texts = dict(zip(SOURCES, texts, strict=True))
@@ -47,3 +48,10 @@ async def test_a_failed_command_holds_up_no_other_and_is_forgotten_once_it_works
     assert tables.lines.failures == {"a:results": "failed"}
     await tables.read("id\n", "id\n1\n")
     assert tables.lines.failures == {}
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+async def test_appended_lines_have_the_encoding_that_the_first_line_names(tables, encoding):
+    tables.encoding = encoding
+    await tables.read("\ufeffid\n1\n", None)
+    assert await tables.read("\ufeffid\n1\né\n", None) == ["a:results: 1", "a:results: é"]
