@@ -1,6 +1,7 @@
 """The user's commands get the user's Python, although uvx puts its own first on the PATH."""
 
 import os
+import subprocess
 import sys
 
 import pytest
@@ -36,3 +37,19 @@ def test_only_the_environment_of_uvx_moves_to_the_end_of_the_path(
     prefer_users_path()
 
     assert os.get_exec_path() == (["users", str(own)] if is_moved else [str(own), "users"])
+
+
+def test_a_command_of_kbroker_moves_the_environment_of_uvx(tmp_path):
+    (tmp_path / "uv-receipt.toml").touch()
+    own = os.path.dirname(sys.executable)
+    program = (
+        "import os, sys; from kbroker.cli import main; sys.prefix = sys.argv.pop(); "
+        "main(); print(os.environ['PATH'])"
+    )
+    variables = os.environ | {"UV": "uv", "PATH": os.pathsep.join([own, "users"])}
+
+    printed = subprocess.check_output(
+        [sys.executable, "-c", program, "--version", tmp_path], env=variables, text=True
+    )
+
+    assert printed.splitlines()[-1].split(os.pathsep) == ["users", own]

@@ -156,6 +156,7 @@ def test_a_copy_within_a_cluster_keeps_its_schema_ids_without_a_registry(served,
     for change in (
         {"value": "\0\0\0\0\1\2k"},
         {"headers": [["__value_schema_id", "\0\0\0\0\7"]]},
+        {"key": "\0\0\0\0\7\2k"},
         {"offset": 2},
         {"offset": 99},
         {"offset": 2**70},
