@@ -379,3 +379,16 @@ def test_an_observer_refuses_an_idle_leader_that_lacks_only_its_last_committed_r
     assert observer.sent(Fetch, 2).offset == 2
     with pytest.raises(LostMetadata, match="ends at offset 2"):
         observer.hear(Fetch, 2, FetchReply(observer.known(2), high_watermark=2))
+
+
+def test_a_follower_refuses_only_a_snapshot_that_ends_before_its_committed_records() -> None:
+    def direct_to_snapshot(committed_end: int) -> LoneNode:
+        log = log_of((1, 50))
+        log.committed_at_start = committed_end
+        follows = LoneNode(stored=ElectionState(5, 2), log=log)
+        follows.hear(Fetch, 2, FetchReply(follows.known(2), snapshot=SNAPSHOT))
+        return follows
+
+    assert direct_to_snapshot(40).sent(FetchSnapshot, 2).snapshot == SNAPSHOT
+    with pytest.raises(LostMetadata, match="other records before offset 40"):
+        direct_to_snapshot(41)
