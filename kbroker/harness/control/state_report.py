@@ -281,7 +281,8 @@ class State:
         }
         lines = []
         for group in used:
-            lines.append(f"Group {self._heading(group, gone)}, {await self._lag(group)}")
+            progress = await self._lag(group) + await self._skipped(group)
+            lines.append(f"Group {self._heading(group, gone)}, {progress}")
             lines += (f"  {e}" for e in first_of([*self._members(group, gone)], LINES_MAX))
         others = [
             self._heading(e, gone) + f", for {_listed(e.all_topics, FEW_MAX)}" * bool(e.all_topics)
@@ -332,7 +333,7 @@ class State:
         return f"{time.time() - time_s:.1f} s ago" + ", before this test" * is_earlier
 
     async def _lag(self, group: GroupDescription) -> str:
-        """Count the records that a group has yet to commit, and those that it has skipped."""
+        """Count the records that a group has yet to commit."""
         cluster, away = self._cluster, await self._away()
         partitions = await partitions_of_group(cluster, group)
         if not partitions:
@@ -347,15 +348,22 @@ class State:
         if unknown := len(partitions) - len(led):
             where = count_text(unknown, "partition")
             text = f"{text}, and " * bool(led) + f"an unknown lag in {where} without a leader"
-        return text + await self._skipped(group, led)
+        return text
 
-    async def _skipped(self, group: GroupDescription, partitions: list[TopicPartition]) -> str:
-        counts = Counter[str]()
+    async def _skipped(self, group: GroupDescription) -> str:
+        """Count what a group has skipped, also in topics that it has left without a commit."""
+        counts, test, topics = Counter[str](), self._test, self._cluster.topics
+        names = sorted({*group.all_topics, *test.subscriptions[group.group_id]})
+        if unknown := [each for each in names if each not in topics]:
+            await self._cluster.refresh(unknown)
+        partitions = [
+            (n, each.index) for n in names if n in topics for each in topics[n].partitions
+        ]
         for where in partitions if self._is_complete else ():
-            skip = self._test.skip_of(group.group_id, where)
-            if skip is None or skip.lookup.time_s < self._test.began_s:
+            skip = test.skip_of(group.group_id, where)
+            if skip is None or skip.lookup.time_s < test.began_s:
                 continue
-            found = await self._contents(self._cluster.topics[where[0]])
+            found = await self._contents(topics[where[0]])
             if not isinstance(found, str) and where in found:
                 # To skip what earlier tests have left is the purpose of latest.
                 first, part = self._first_own_offset(where), found[where]

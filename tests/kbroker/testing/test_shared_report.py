@@ -18,6 +18,7 @@ from kbroker.harness.control.activity import activity_of
 from kbroker.testing import WaitTimeout, broker
 from kbroker.testing.report import sections
 from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from kbroker.wire.messages.list_offsets import (
@@ -328,6 +329,20 @@ def test_a_consumer_that_starts_at_latest_has_skipped_the_records_of_this_test(k
         )
 
 
+@pytest.mark.parametrize("commits_elsewhere", [False, True])
+def test_a_skip_is_named_after_the_consumer_has_left_without_a_commit(kafka, commits_elsewhere):
+    if commits_elsewhere:
+        commit(kafka, "g", 0)
+    kafka.produce("other", ["a"])
+    keys = kafka.client_settings() | {"group.id": "g", "enable.auto.commit": False}
+    with closing(Consumer(keys)) as consumer:
+        consumer.subscribe(["other"])
+        waiting.until(lambda: consumer.poll(0.01) or kafka.requests(api="Fetch"))
+    lag = "lag 0" if commits_elsewhere else "no committed offsets"
+    skip = "it skipped 1 record by starting at the latest offset"
+    assert line(kafka, "Group g").endswith(f", {lag}; {skip}")
+
+
 def test_a_skip_is_not_blamed_on_another_group_with_the_same_client_id(kafka):
     kafka.produce("t", ["a"])
     keys = kafka.client_settings() | {"enable.auto.commit": False}
@@ -456,6 +471,18 @@ def test_a_log_that_compaction_has_shrunk_makes_no_further_record_fetched(kafka)
     ask(kafka, request_for.fetch("t", 0, partition_max_bytes=len(first)), 12)
     kafka.compact("t")
     assert line(kafka, "t-0 at") == "t-0 at 1: key k, value unread"
+
+
+def test_a_topic_whose_deletion_was_refused_keeps_its_writes_and_fetches(kafka, monkeypatch):
+    kafka.produce("t", ["old"])
+    begin_test(monkeypatch)
+    kafka.produce("t", ["new"])
+    fetch(kafka, 1)
+    twice = DeleteTopicsRequest(topic_names=["t", "t", "other"], timeout_ms=TIMEOUT_S * 1000)
+    results = ask(kafka, twice, 5).responses
+    assert {each.name for each in results if each.error_code} == {"t"}
+    assert line(kafka, "t:") == "t: 1 record in this test, and 1 from before it"
+    assert line(kafka, "t-0 at").startswith("t-0 at 1 (fetched by ")
 
 
 def test_the_fetch_that_a_closed_consumer_has_left_behind_gets_no_record(kafka):
