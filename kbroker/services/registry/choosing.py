@@ -2,8 +2,8 @@
 
 JSON has its topic's schema if there is one. An exported record has an id of the registry that it
 came from, which may mean another schema here. Its schema is found by the hash that `--decode`
-prints, or else by trying the versions of its topic's subject. The id is kept unless there is
-evidence against it, and the record is refused if the evidence points two ways.
+prints, or else by trying the versions of its topic's subject. Bytes keep their id only if that
+subject has it, and the record is refused if the evidence points two ways.
 
 If no schema fits, decoded JSON is refused, and bytes are stored unchanged with a warning.
 """
@@ -195,6 +195,9 @@ class Chooser:
                 raise self._doubt(part, kept, f"also fits {rival.schema.name}")
             if own and not is_own:
                 raise self._doubt(part, kept, f"does not fit subject {own[0].name.subject!r}")
+            if part.form.is_bytes and not (is_own or _may_be_number(part)):
+                # Bytes have no names, so they fit any schema with fields of the same types.
+                raise self._doubt(part, kept, "no subject of its topic has that schema")
             self._confirmed[kind] += 1
             self._note_partial(part, kept)
         return None

@@ -61,7 +61,6 @@ def last(tmp_path):
         ([PAYMENT, ORDER], b"\x0e", 2, 2),
         ([ORDER, NEWER], b"\x0e", 2, 1),
         ([ORDER, NEWER], b"\x0e\2", 3, 2),
-        ([PAYMENT | {"subject": "shop.Payment"}], b"\x0e", 1, 1),
         ([OTHER_PROTO, PROTO], SEVEN, 1, 2),
         ([PROTO, proto("t-value", "int32 id = 1; int32 n = 2;")], SEVEN, 9, 1),
         ([json_schema("other", "cents"), json_schema("t-value", "id")], b'{"id": 7}', 1, 2),
@@ -137,6 +136,7 @@ UNKNOWN_FIELD = b"\0\x12\3abc"
         ([ORDER, RENAMED], framed(2), "also fits version 1 of subject 't-value'"),
         ([ORDER, NAME], framed(2, b"\2a"), "does not fit subject 't-value'"),
         ([PROTO], framed(1, UNKNOWN_FIELD), "has fields which that schema lacks"),
+        ([ORDER | {"subject": "a"}], framed(1), "no subject of its topic has that schema"),
         ([], framed(2), "Register its schema in the seed"),
     ],
 )

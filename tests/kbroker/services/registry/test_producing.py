@@ -85,7 +85,7 @@ def test_json_is_stored_with_a_warning_if_the_subjects_cannot_be_read(served, ru
     with served.faults.add(api="Fetch", topic="_schemas", error="TOPIC_AUTHORIZATION_FAILED"):
         status, _, denied = run("produce", "unchecked", "--json", lines=lines)
     assert (status, denied.count("since _schemas cannot be read")) == (0, 1)
-    monkeypatch.setattr("kbroker.cli.shared.records.encoding.SUBJECTS_S", 0)
+    monkeypatch.setattr("kbroker.cli.shared.records.encoding.LOOKUP_S", 0)
     status, _, late = run("produce", "unchecked", "--json", lines=lines)
     assert (status, late.count("cannot be read: It takes too long.")) == (0, 1)
     assert [each.value for each in served.records("unchecked")] == [b'{"id":7}'] * 4
