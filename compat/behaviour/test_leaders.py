@@ -1,4 +1,4 @@
-"""A broker that does not lead a partition returns the current leader (KIP-951).
+"""A broker refuses another's group, and names the leader of another's partition (KIP-951).
 
 These tests need a cluster of several brokers.
 """
@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.compat.behaviour.groups import coordinate, fetch_offsets, heartbeat
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import (
     LATEST,
@@ -108,3 +109,12 @@ def test_a_fetch_from_a_non_leader_returns_the_current_leader_and_its_endpoint(
     assert (hint.leader_id, hint.leader_epoch) == leader
     found = [(one.node_id, one.host, one.port) for one in answer.node_endpoints]
     assert found == [(leader[0], *brokers[leader[0]])]
+
+
+def test_a_broker_that_is_not_a_groups_coordinator_refuses_it(
+    raw: RawClient, brokers: Endpoints, unique: Callable[[str], str]
+) -> None:
+    coordinator = coordinate(raw, group := unique("group")).node_id
+    with RawClient(*next(brokers[one] for one in brokers if one != coordinator)) as other:
+        assert_error(heartbeat(other, group, "m", 1), ErrorCode.NOT_COORDINATOR)
+        assert_error(fetch_offsets(other, group).error_code, ErrorCode.NOT_COORDINATOR)

@@ -6,7 +6,6 @@ fields are named without anything that changes between runs.
 
 from __future__ import annotations
 
-import codecs
 import glob
 import json
 import re
@@ -17,7 +16,7 @@ from fnmatch import fnmatchcase
 from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any
 
-from kbroker.common.text import printable
+from kbroker.common.text import decode_text, printable
 from kbroker.compat.compare import ABSENT
 
 from .areas import AREAS
@@ -195,15 +194,11 @@ def _listed(key: str, values: Sequence[str]) -> list[str]:
 def read_baseline(path: Path) -> Baseline:
     """Read a baseline, before the run starts. Raises BaselineError."""
     try:
-        data = path.read_bytes()
-        is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        text = data.decode("utf-16" if is_wide else "utf-8-sig")
+        text = decode_text(path.read_bytes())
         # Web pages and chats turn spaces into no-break spaces. No step or field has one.
         return _parsed(tomllib.loads(re.sub(r"\r\n?", "\n", text).replace("\xa0", " ")))
     except OSError as error:
         raise BaselineError(f"cannot read the baseline {path}: {error.strerror}") from error
-    except UnicodeError as error:
-        raise BaselineError(f"the baseline {path} must be saved as UTF-8: {error}") from error
     except ValueError as error:
         raise BaselineError(f"the baseline {path} is invalid: {error}") from error
 

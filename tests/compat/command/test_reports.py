@@ -477,7 +477,7 @@ def test_a_baseline_pasted_and_saved_on_windows_reads_the_same(accepting, tmp_pa
         (b"format = 1\n[[accepted]]\nstep = []", "entry 1 has the key 'step'"),
         (b"format = 1\n[[accepted]]\nfields = []\nsteps = 'a'", "entry 1 needs `steps`"),
         (b"format = 1\n[[accepted]]\nreason = 1", "reason of entry 1"),
-        (b"format = 1 # \xe9", "must be saved as UTF-8"),
+        (b"format = 1 # \xe9", "line 1 is not UTF-8"),
     ],
 )
 def test_an_invalid_baseline_is_refused_with_the_cause(tmp_path, data, message):

@@ -362,3 +362,9 @@ def a_topic_gets_fewer_replicas_than_were_asked_for(call):
     for topic in call.request.topics:
         topic.replication_factor = min(topic.replication_factor, 3)
     yield
+
+
+@bug("Heartbeat", "made up", CLIENTS, "not a groups coordinator")
+def any_broker_takes_heartbeats(call):
+    yield
+    replace_error([call.response], "NOT_COORDINATOR", "UNKNOWN_MEMBER_ID")

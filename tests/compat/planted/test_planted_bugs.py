@@ -43,6 +43,7 @@ RARE = {
 }
 # These are planted in a cluster, where the test of each sees the other brokers.
 OF_CLUSTERS = {
+    "any_broker_takes_heartbeats": "behaviour.leaders",
     "a_cluster_is_described_with_one_broker": (
         "behaviour.cluster/test_describe_cluster_returns_the_same_cluster_id_and_broker_as_metadata"
     ),
