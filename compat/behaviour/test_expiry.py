@@ -134,9 +134,8 @@ def test_committed_offsets_expire_only_for_an_inactive_group(hasty: RawClient) -
     assert_none(commit(hasty, "idle", "committed", 5))
     joined = join(hasty, group_requests.join("alive", session_ms=30_000, topic="committed"))
     sync(hasty, "alive", joined, {joined.member_id: assignment()})
-    member = (joined.member_id, joined.generation_id)
-    code = commit(hasty, "alive", "committed", 6, generation=member[0], member_id=member[1])
-    assert_none(code)
+    member_id, generation = joined.member_id, joined.generation_id
+    assert_none(commit(hasty, "alive", "committed", 6, generation=generation, member_id=member_id))
     started = time.monotonic()
 
     def offset(group: str) -> int:
@@ -145,7 +144,7 @@ def test_committed_offsets_expire_only_for_an_inactive_group(hasty: RawClient) -
 
     while offset("idle") == 5:
         assert time.monotonic() - started < 90
-        assert_none(heartbeat(hasty, "alive", *member))
+        assert_none(heartbeat(hasty, "alive", member_id, generation))
         time.sleep(1)
     assert time.monotonic() - started > 55
     assert offset("alive") == 6
