@@ -39,7 +39,8 @@ JOINED |= {"value_branches", "value_schema_id"}
 JOINED |= {"BACKWARD_TRANSITIVE", "FORWARD_TRANSITIVE", "FULL_TRANSITIVE"}
 # Files, dotted names with a placeholder or a class, and names that other tests look up.
 NOT_LOOKED_UP = re.compile(
-    r".*\.(json|yml|sh|conf)|(?=.*\.).*[A-Z].*|(KAFKA_|KBROKER_|kafka(_cluster)?\.|kbroker\.testing).*"
+    r".*\.(json|yml|sh|conf|log)|(?=.*\.).*[A-Z].*"
+    r"|(KAFKA_|KBROKER_|kafka(_cluster)?\.|kbroker\.testing).*"
 )
 
 

@@ -72,7 +72,7 @@ class Output:
             return
         try:
             kept, name = (path, path) if path else tempfile.mkstemp(".broker.log", "kbroker-")
-            with open(kept, "w", encoding="utf-8") as file:
+            with open(kept, "w", encoding="utf-8", newline="") as file:
                 file.writelines(f"{line}\n" for line in self.between())
         except OSError as error:
             run.notes.append(f"The broker's output could not be kept: {error}")
