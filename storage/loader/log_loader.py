@@ -14,6 +14,7 @@ recovered.
 from __future__ import annotations
 
 import logging
+from contextlib import contextmanager
 from operator import call
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -33,7 +34,7 @@ from kbroker.storage.segment.log_segments import Segments
 from .segment_loader import FoundSegments
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
     from random import Random
 
     from kbroker.storage.disk.interface import Disk
@@ -93,35 +94,36 @@ def open_log(
         raise UnknownLogDirectory(f"{directory} is not the directory of a partition")
     recorded = _Recorded(clean, closed, recovery_point, log_start_offset, high_watermark)
     opening = _Opening(disk, directory, config, recorded, now_ms, rng, keeps_synced=keeps_synced)
-    if disk.is_dir(directory):
-        opening.load(is_identified=is_identified)
-        if not parsed.mark:  # a future log loses nothing, since it is copied from the log
-            opening.report_losses(is_compacted=config.compacts or cleaned_to is not None)
-    else:
-        opening.create()
-    log = opening.build_log(
-        parsed.topic,
-        parsed.partition,
-        verified_topic_id=topic_id if is_identified else None,
-        deletions=Deletions() if deletions is None else deletions,
-        checkpoint_queue={} if checkpoint_queue is None else checkpoint_queue,
-        owner=owner,
-        spend_reserve_on=spend_reserve_on,
-    )
-    log.cleaned_to = cleaned_to
-    _fit_to_segments(log)
-    if opening.has_gaps_file:
-        flush(log)  # first, since nothing would repeat the recovery without that file
-        disk.unlink(f"{directory}/{file_names.GAPS}")
-        log.directory.sync()
-    if opening.is_recovered:
-        _finish_recovery(log)
-    if (
-        topic_id is not None
-        and not is_identified
-        and (opening.is_new or log.directory.topic_id is None)
-    ):
-        log.directory.assign_topic_id(topic_id)
+    with opening.released_after_error():
+        if disk.is_dir(directory):
+            opening.load(is_identified=is_identified)
+            if not parsed.mark:  # a future log loses nothing, since it is copied from the log
+                opening.report_losses(is_compacted=config.compacts or cleaned_to is not None)
+        else:
+            opening.create()
+        log = opening.build_log(
+            parsed.topic,
+            parsed.partition,
+            verified_topic_id=topic_id if is_identified else None,
+            deletions=Deletions() if deletions is None else deletions,
+            checkpoint_queue={} if checkpoint_queue is None else checkpoint_queue,
+            owner=owner,
+            spend_reserve_on=spend_reserve_on,
+        )
+        log.cleaned_to = cleaned_to
+        _fit_to_segments(log)
+        if opening.has_gaps_file:
+            flush(log)  # first, since nothing would repeat the recovery without that file
+            disk.unlink(f"{directory}/{file_names.GAPS}")
+            log.directory.sync()
+        if opening.is_recovered:
+            _finish_recovery(log)
+        if (
+            topic_id is not None
+            and not is_identified
+            and (opening.is_new or log.directory.topic_id is None)
+        ):
+            log.directory.assign_topic_id(topic_id)
     return log
 
 
@@ -178,6 +180,19 @@ class _Opening:
     @property
     def has_gaps_file(self) -> bool:
         return self._found.has_gaps_file
+
+    @contextmanager
+    def released_after_error(self) -> Iterator[None]:
+        """Close the segments' files if the block fails.
+
+        The traceback would keep them open and mapped, even while the next attempt truncates them.
+        """
+        try:
+            yield
+        except BaseException:
+            for segment in self._found.segments:
+                segment.release()
+            raise
 
     def create(self) -> None:
         """Create the directory, with one empty segment.

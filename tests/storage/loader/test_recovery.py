@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import itertools
 from dataclasses import replace
 from random import Random
 from typing import TYPE_CHECKING
@@ -22,6 +23,7 @@ from kbroker.storage.log.follower_append import append_assigned
 from kbroker.storage.log.lifecycle import close
 from kbroker.storage.log.truncation import increment_log_start_offset
 from kbroker.storage.record.batch import BatchHeader, set_base_offset, set_leader_epoch
+from tests.sim.simulator.disk import PowerLoss
 from tests.storage.logs import (
     DIRECTORY,
     NOW_MS,
@@ -30,6 +32,7 @@ from tests.storage.logs import (
     assigned,
     base_offsets,
     batch_of,
+    check_whole,
     fill,
     new_disk,
     offsets,
@@ -521,6 +524,27 @@ def test_recovery_replaces_compacted_segments_with_their_finished_swap_file() ->
     assert base_offsets(log) == [0, 4, 6]
     found = [BatchHeader(batch).base_offset for batch in log.batches(0)]
     assert found == [0, 2, 3, 4, 5, 6]
+
+
+def test_a_recovery_that_fails_at_any_write_leaves_no_file_mapped_and_can_be_repeated() -> None:
+    for failing_call in itertools.count(1):
+        disk = new_disk()
+        log = open_at(disk)
+        for sequence in range(30):
+            append(log, producer_id=7, sequence=sequence)
+        disk.process_ended()
+        # Unlike after a power loss, the process goes on, with whatever it has mapped.
+        disk.crash_at = disk.calls + failing_call
+        try:
+            open_at(disk)
+        except PowerLoss as error:
+            kept = error  # its traceback holds the segments, as it does in a log message
+        else:
+            break
+        disk.crash_at = None
+        check_whole(open_at(disk), 30)
+        del kept
+    assert failing_call > 20
 
 
 def test_an_empty_directory_is_an_empty_log() -> None:
