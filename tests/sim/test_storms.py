@@ -364,6 +364,21 @@ KEPT = {
         ),
         features=(AGE, RANDOM_TURNS),
     ),
+    "a follower that started over at its leader's log start was taken to expire a tombstone": (
+        AimedStorm(
+            3551173012,
+            (
+                *(Fault(0.352, "commit", 1.928), Fault(0.584, "ISR change", 0.0)),
+                *(Fault(3.041, "marker", 3.484), Fault(4.92, "ISR change", 3.484)),
+                Fault(8.85, "a live broker is unregistered", 1.995, 3),
+                Fault(9.215, "a live broker is unregistered", 0.0, 3),
+                Fault(7.58, "power loss of all nodes", 0.788),
+                Fault(8.645, "power loss of all nodes", 0.515),
+            ),
+            features=(OPERATOR, MISTAKES, DEFAULT_SYNC),
+            clients=("transactions", "lone commits"),
+        )
+    ),
 }
 
 

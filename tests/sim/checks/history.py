@@ -242,9 +242,13 @@ class History:
         """Check that no other replica needs the tombstones and markers that one has removed."""
         assigned = self.state.replicas & self.replicas.keys() if self.state else ()
         others = [self.replicas[each] for each in assigned if each != replica.node.id]
+        # A log that starts over has moved its start already, which `_check_start` judges next.
+        start_offset = (
+            replica.partition.log_start_offset if replica.partition else replica.start_offset
+        )
         for record in gone & self.ever_committed:
             is_tombstone = record.value is None and self._latest.get(record.key) is record
-            if record.offset < replica.start_offset or not (is_tombstone or record.is_marker):
+            if record.offset < start_offset or not (is_tombstone or record.is_marker):
                 continue
             if self._committed.get(record.offset) is not record:
                 continue  # it is truncated, after an election that has lost it
