@@ -24,7 +24,7 @@ def patience(name: str, usual_s: float = TIMEOUT_S) -> Iterator[float]:
     is_hopeless = timed_out.exists() and not worked.exists()
     try:
         yield RawClient.capped(usual_s) * (HOPELESS_SHARE if is_hopeless else 1)
-    except (TimeoutError, WaitTimeout):
+    except TimeoutError, WaitTimeout:
         timed_out.touch()
         raise
     worked.touch()

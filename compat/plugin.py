@@ -143,12 +143,12 @@ def not_judged(item: pytest.Item) -> str | None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_setup(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
     yield from pytest_runtest_call(item)
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     """Skip a test that needs what someone else's broker lacks. On our own broker it fails."""
     try:
         yield
@@ -162,7 +162,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_runtest_makereport(
     item: pytest.Item,
-) -> Generator[None, Result[pytest.TestReport], None]:
+) -> Generator[None, Result[pytest.TestReport]]:
     """Pass what the checker saw on the suite's brokers to the summary of --kafka-check."""
     outcome = yield
     if item.config.getoption("kafka_check") and not outcome.excinfo:

@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
 from math import inf
-from typing import TYPE_CHECKING, ClassVar, Self, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Self
 
 from kbroker.compat.fatal import avoiding
 from kbroker.compat.kit.frames import body_position, request_frame
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from kbroker.compat.login import Login
     from kbroker.wire.message import Message
 
-    R = TypeVar("R", bound=Message)
 
 FRAME_BYTES_MAX = 256 << 20
 RECENT = 6  # exchanges, among which a third equal one is taken for a poll
@@ -122,7 +121,7 @@ class RawClient:
         terms = terms or cls.terms
         return timeout_s if terms is None else min(timeout_s, terms.timeout_max_s)
 
-    def screened(self, response: R) -> R:
+    def screened[R: Message](self, response: R) -> R:
         """Return a response without what the guard hides."""
         if self.terms is not None:
             self.terms.guard.screen(response)
@@ -160,7 +159,7 @@ class RawClient:
         found = nearest(self.served, message.API_KEY or 0, version)
         return -1 if found is None else found
 
-    def ask(self, request: Message, version: int | Prefer, response: type[R]) -> R:
+    def ask[R: Message](self, request: Message, version: int | Prefer, response: type[R]) -> R:
         """Send a request and read its response, of the class given.
 
         Pass a number only if that version is under test. With `Prefer`, this may raise NotServed.
@@ -182,7 +181,9 @@ class RawClient:
         self.send_frame(request_frame(sent, version, self._correlation_id, CLIENT_ID))
         return self._correlation_id
 
-    def receive(self, correlation_id: int, version: int | Prefer, response: type[R]) -> R:
+    def receive[R: Message](
+        self, correlation_id: int, version: int | Prefer, response: type[R]
+    ) -> R:
         """Read the next response, which must be to that request."""
         unknown = None, None, self.version_of(response, version)
         request, sent, used = self._sent.pop(correlation_id, unknown)

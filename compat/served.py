@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import cache
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode
@@ -29,8 +29,6 @@ if TYPE_CHECKING:
 
     from kbroker.wire.message import Message, Struct
 
-    R = TypeVar("R", bound=Message)
-    S = TypeVar("S", bound=Struct)
 
 IS_REFUSED = "is refused"  # ends the reason for a config that the broker lacks
 BLIND_WAIT_S = 0.2  # for something that the broker has no working API to tell
@@ -131,7 +129,7 @@ def fitted(request: Message, wanted: Prefer, served: Mapping[int, range]) -> tup
     raise NotServed(f"{API_TABLE[key].name}{lacking} is not advertised")
 
 
-def restored(request: Any, wanted: Prefer, version: int, response: R) -> R:
+def restored[R: Message](request: Any, wanted: Prefer, version: int, response: R) -> R:
     """Fill in the fields in which the preferred version has the results, and return `response`."""
     found: Any = response
     if not _is_reshaped(request.API_KEY, wanted.version, version):
@@ -195,7 +193,7 @@ def _unbatched(request: Message) -> Message | None:
     return None
 
 
-def _copied(source: Struct, kind: type[S], **more: object) -> S:
+def _copied[S: Struct](source: Struct, kind: type[S], **more: object) -> S:
     shared = {name: getattr(source, name) for name in kind.__slots__ if name in source.__slots__}
     return kind(**shared, **more)
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import logging
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -51,9 +51,6 @@ if TYPE_CHECKING:
     from .settings import ControllerSettings
     from .state.config_schema import ConfigSchema
 
-    ResponseT = TypeVar("ResponseT", bound=Message)
-
-T = TypeVar("T")
 
 logger = logging.getLogger(__name__)
 
@@ -145,7 +142,7 @@ class ActiveController:
         if self.image.controllers.get(me.controller_id) != me:
             self.write([controller_record(me)])
 
-    async def serve(
+    async def serve[ResponseT: Message](
         self, decision: Decision, request: Request[ResponseT], caller: Caller | None
     ) -> ResponseT:
         """Decide on a request and append the resulting records.
@@ -163,7 +160,7 @@ class ActiveController:
         finally:
             self._deciding.release()
 
-    def _serve_without_writing(
+    def _serve_without_writing[ResponseT: Message](
         self, decision: Decision, request: Request[ResponseT], caller: Caller | None
     ) -> ResponseT | None:
         """Return the response if the request only renews a session, which must not wait."""
@@ -178,7 +175,7 @@ class ActiveController:
         decision.note(context, request, result)
         return result.response
 
-    async def _decide_and_write(
+    async def _decide_and_write[ResponseT: Message](
         self, decision: Decision, request: Request[ResponseT], caller: Caller | None
     ) -> ResponseT:
         self._check_active()
@@ -204,7 +201,7 @@ class ActiveController:
             self.write(result.records)
         return result.response
 
-    async def _in_turns(self, steps: Steps[T]) -> T:
+    async def _in_turns[T](self, steps: Steps[T]) -> T:
         """Return the result of the steps. Raises RequestError if leadership is lost in a pause."""
         try:
             return await Turns(between=self._pause_decision).run(steps)

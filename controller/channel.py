@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 if TYPE_CHECKING:
     from kbroker.common.security.principal import Principal
     from kbroker.wire.message import Message, Request
-
-    ResponseT = TypeVar("ResponseT", bound=Message)
 
 
 class Caller(NamedTuple):
@@ -26,7 +24,7 @@ class Caller(NamedTuple):
 class ControllerChannel(Protocol):
     """Sends requests to the active controller, and finds it first if it has to."""
 
-    async def send(self, request: Request[ResponseT]) -> ResponseT:
+    async def send[ResponseT: Message](self, request: Request[ResponseT]) -> ResponseT:
         """Send a request listed in `DECISIONS` and return the response.
 
         The response to a change arrives after this broker's own image has applied it. Raises
@@ -39,7 +37,9 @@ class ControllerChannel(Protocol):
 class TimedChannel(ControllerChannel, Protocol):
     """A controller channel for requests that are soon outdated, such as heartbeats."""
 
-    async def send_within(self, request: Request[ResponseT], timeout_s: float) -> ResponseT | None:
+    async def send_within[ResponseT: Message](
+        self, request: Request[ResponseT], timeout_s: float
+    ) -> ResponseT | None:
         """Send a request as `send` does, but return None if the response takes over `timeout_s`.
 
         The time to open a connection does not count. Cancelling `send` instead would close the
@@ -51,7 +51,9 @@ class TimedChannel(ControllerChannel, Protocol):
 class ForwardingChannel(ControllerChannel, Protocol):
     """A controller channel that also forwards client requests."""
 
-    async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
+    async def forward[ResponseT: Message](
+        self, request: Request[ResponseT], caller: Caller
+    ) -> ResponseT:
         """Send a request with the identity of a client. Returns and raises as `send` does."""
         ...
 

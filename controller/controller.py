@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import logging
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Final, cast
 
 import trio
 
@@ -56,7 +56,6 @@ if TYPE_CHECKING:
     from .state.config_schema import ConfigSchema
     from .transport import Lookout
 
-    ResponseT = TypeVar("ResponseT", bound=Message)
 
 logger = logging.getLogger(__name__)
 
@@ -344,7 +343,9 @@ class Controller:
         """Return when this node is the active controller and has applied its first records."""
         await self._ready.wait()
 
-    async def handle(self, request: Request[ResponseT], caller: Caller | None = None) -> ResponseT:
+    async def handle[ResponseT: Message](
+        self, request: Request[ResponseT], caller: Caller | None = None
+    ) -> ResponseT:
         """Serve a request listed in `DECISIONS`.
 
         Raises RequestError (NOT_CONTROLLER) if it needs the active controller and this node is not
@@ -528,16 +529,20 @@ class InProcessChannel:
     def __init__(self, controller: Controller) -> None:
         self._controller = controller
 
-    async def send(self, request: Request[ResponseT]) -> ResponseT:
+    async def send[ResponseT: Message](self, request: Request[ResponseT]) -> ResponseT:
         await self._controller.until_active()
         return await self._controller.handle(request)
 
-    async def send_within(self, request: Request[ResponseT], timeout_s: float) -> ResponseT | None:
+    async def send_within[ResponseT: Message](
+        self, request: Request[ResponseT], timeout_s: float
+    ) -> ResponseT | None:
         with trio.move_on_after(timeout_s):
             return await self.send(request)
         return None
 
-    async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
+    async def forward[ResponseT: Message](
+        self, request: Request[ResponseT], caller: Caller
+    ) -> ResponseT:
         await self._controller.until_active()
         return await self._controller.handle(request, caller)
 

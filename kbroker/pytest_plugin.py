@@ -14,8 +14,8 @@ process; only then is the broker imported there. Nothing is started if no test h
 While a test runs, the broker of the next one starts, unless `kafka_spare = false`.
 
 Every pytest run in a virtual environment with kbroker loads this module. So it imports
-`kbroker.testing` only in a run that uses it, and keeps to what pytest 6.2.5 and pluggy 0.13 offer:
-they have no stash, and only the older kind of hook wrapper, which must not raise.
+`kbroker.testing` only in a run that uses it, and keeps to what pytest 7.3.2 and pluggy 0.13 offer:
+they have only the older kind of hook wrapper, which must not raise.
 """
 
 from __future__ import annotations
@@ -302,7 +302,7 @@ class _Judge:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item
-    ) -> Generator[None, Result[pytest.TestReport], None]:
+    ) -> Generator[None, Result[pytest.TestReport]]:
         """Describe each running broker in the report of a failure, and keep its data if asked."""
         outcome = yield
         if outcome.excinfo or not _may_have_brokers():

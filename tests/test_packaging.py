@@ -108,8 +108,8 @@ def test_a_mac_gets_no_google_re2_whose_wheels_need_a_later_macos(macos):
 
 
 @pytest.mark.parametrize("page", ["README.md", "docs/platforms.md"])
-def test_the_manual_names_the_oldest_and_the_newest_python(page):
-    assert f"Python {PYTHONS[0]} to {PYTHONS[-1]}" in (ROOT / page).read_text("utf-8")
+def test_the_manual_names_each_supported_python(page):
+    assert f"Python {' or '.join(PYTHONS)}" in (ROOT / page).read_text("utf-8")
 
 
 def test_a_wheel_has_nothing_that_an_earlier_build_has_left(tmp_path):

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import struct
 from functools import cache
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from .errors import EncodeError, ProtocolError
 from .limits import NO_LIMITS
@@ -28,14 +28,13 @@ if TYPE_CHECKING:
     from .message import Blob
     from .varint import Buffer
 
-M = TypeVar("M", bound=Message)
 
 # What the generated functions raise for bad bytes or messages, besides errors of their own.
 _MALFORMED = (struct.error, IndexError)
 _INVALID = (struct.error, UnicodeEncodeError, TypeError, AttributeError)
 
 
-def decode(cls: type[M], version: int, buffer: Buffer, position: int = 0) -> M:
+def decode[M: Message](cls: type[M], version: int, buffer: Buffer, position: int = 0) -> M:
     """Decode a message that fills the buffer from `position` to its end.
 
     Records are memoryviews of the buffer, and all else is copied. Raises ProtocolError for
@@ -57,7 +56,7 @@ def encode_chunks(message: Message, version: int) -> list[bytes | Blob]:
     return chunk_encoder(type(message), version)(message)
 
 
-def decoder(
+def decoder[M: Message](
     cls: type[M], version: int, exact: bool = True, limits: Limits = NO_LIMITS
 ) -> Callable[[Buffer, int], M]:
     """Return a `decode` function for one class and version, within `limits`.
@@ -68,13 +67,13 @@ def decoder(
     return made
 
 
-def chunk_encoder(cls: type[M], version: int) -> Callable[[M], list[bytes | Blob]]:
+def chunk_encoder[M: Message](cls: type[M], version: int) -> Callable[[M], list[bytes | Blob]]:
     """Return an `encode_chunks` function for one class and version."""
     made: Callable[[M], list[bytes | Blob]] = _chunk_encoder(cast("Hashable", cls), version)
     return made
 
 
-def decode_in_steps(
+def decode_in_steps[M: Message](
     cls: type[M], version: int, buffer: Buffer, position: int, limits: Limits
 ) -> Steps[M]:
     """Decode as `decoder` does without `exact`, in steps whose entries are array elements."""

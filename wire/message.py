@@ -6,7 +6,7 @@ message; a codec writes the fields that its version has.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, Protocol, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Final, Protocol, TypeAlias
 
 
 class SizedRange(Protocol):
@@ -72,9 +72,8 @@ class Message(Struct):
 
 
 if TYPE_CHECKING:
-    ResponseT_co = TypeVar("ResponseT_co", bound=Message, covariant=True)
 
-    class Request(Message, Generic[ResponseT_co]):
+    class Request[ResponseT: Message](Message):
         """A request, parameterized by the class of its response."""
 
 else:

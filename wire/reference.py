@@ -6,7 +6,7 @@ Tests compare the compiled codec (codec.py) with it. A broker does not use it.
 from __future__ import annotations
 
 import struct
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
 from . import varint
 from .errors import EncodeError, ProtocolError, UnsupportedFieldError
@@ -30,12 +30,8 @@ if TYPE_CHECKING:
     from .schema import Field
     from .varint import Buffer
 
-    M = TypeVar("M", bound=Message)
-else:
-    M = TypeVar("M")
 
-
-def decode(
+def decode[M: Message](
     cls: type[M], version: int, buffer: Buffer, position: int = 0, limits: Limits = NO_LIMITS
 ) -> M:
     """Decode the rest of the buffer as one message. Raises ProtocolError if malformed."""

@@ -7,9 +7,9 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest]
-        python-version: ["3.11", "3.12", "3.13", "3.14", "3.15"]
+        python-version: ["3.14", "3.15"]
         include:
-          - { os: macos-latest, python-version: "3.11" }
+          - { os: macos-latest, python-version: "3.14" }
           - { os: macos-latest, python-version: "3.15" }
     runs-on: ${{ matrix.os }}
     steps:
@@ -32,7 +32,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python-version: ["3.11", "3.15"]
+        python-version: ["3.14", "3.15"]
     runs-on: windows-latest
     steps:
       - uses: actions/checkout@v6
@@ -51,7 +51,7 @@ jobs:
   ci-run:
     runs-on: ubuntu-latest
     container:
-      image: python:3.11-bookworm    # Debian 12, whose own Python is 3.11.2
+      image: python:3.14-bookworm    # Debian 12, whose own Python 3.11 runs the old clients
       # The image's tests run Podman, whose storage cannot be on the container's own overlay.
       options: --privileged --volume /tmp --volume /github/home/.cache
     timeout-minutes: 60
@@ -60,13 +60,13 @@ jobs:
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: "17"
+          java-version: "25"
       - uses: actions/setup-go@v6
         with:
           go-version: stable
       - uses: actions/setup-node@v6
         with:
-          node-version: "20"
+          node-version: "26"
       - run: apt-get update -q && apt-get install -q -y maven python3-venv
       - uses: mamba-org/setup-micromamba@v3    # .ci/installs gets Python 3.15 with it
         with:

@@ -34,14 +34,15 @@ jobs:
         run: echo "needs=,$(.ci/full ${{ matrix.part }} --needs | tr ' ' ,)," >> "$GITHUB_OUTPUT"
       - uses: actions/setup-python@v6
         with:
-          python-version: |    # the last is the default; an old client needs 3.10
+          python-version: |    # the last is the default; old clients need the others
             3.10
             3.11
+            3.14
       - uses: actions/setup-java@v5
         if: contains(steps.part.outputs.needs, ',java,')
         with:
           distribution: temurin
-          java-version: "17"
+          java-version: "25"
       - uses: actions/setup-go@v6
         if: contains(steps.part.outputs.needs, ',go,')
         with:
@@ -49,9 +50,9 @@ jobs:
       - uses: actions/setup-node@v6
         if: contains(steps.part.outputs.needs, ',node,')
         with:
-          node-version: "20"
-      - uses: mamba-org/setup-micromamba@v3    # for a newer Node.js, and programs for Windows
-        if: contains(steps.part.outputs.needs, ',node22,') || contains(steps.part.outputs.needs, ',micromamba,')
+          node-version: "26"
+      - uses: mamba-org/setup-micromamba@v3    # for other Pythons, and programs for Windows
+        if: contains(steps.part.outputs.needs, ',micromamba,')
         with:
           init-shell: none
       - run: sudo ln -s /usr/libexec/docker/cli-plugins/docker-compose /usr/local/bin/

@@ -29,10 +29,10 @@ jobs:
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
       - run: packaging/build dist java node go --go-module "$GO_MODULE"
         env:
           GO_MODULE: ${{ vars.KBROKER_GO_MODULE }}    # if it is not set, the module keeps its path
@@ -68,10 +68,10 @@ jobs:
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
       - run: python packaging/build dist java node
       - name: the jars serve
         run: |
@@ -91,7 +91,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version: "3.14"
       - run: packaging/build dist python
       - run: pip install twine
       - run: twine check --strict dist/python/*.whl dist/python/*.tar.gz
@@ -124,7 +124,7 @@ jobs:
       - run: pip install "cibuildwheel>=3,<4"
       - run: cibuildwheel --archs native --output-dir dist
         env:
-          CIBW_BUILD: cp31[1-4]-*
+          CIBW_BUILD: cp314-*
           CIBW_ENVIRONMENT_PASS_LINUX: KBROKER_COMPILE
           CIBW_TEST_COMMAND: python -c "from kbroker.storage.record.scanning import WHY_NOT_COMPILED as why; assert not why, why"
           CIBW_TEST_SKIP: "*-musllinux_*"    # where two of the libraries have no wheels
@@ -144,7 +144,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       # With --base, a failed pull is an error instead of a reason to make a local base.
-      - run: packaging/build dist image --engine docker --base python:3.13-slim
+      - run: packaging/build dist image --engine docker --base python:3.14-slim
       - name: the image serves
         run: |
           docker tag "kbroker:${GITHUB_REF_NAME#v}" kbroker

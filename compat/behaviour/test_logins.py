@@ -78,7 +78,7 @@ def log_in(raw: RawClient, user: login.Login, version: int | None = 1) -> Any:
 def is_served(raw: RawClient) -> bool:
     try:
         raw.ask(MetadataRequest(topics=[]), 1, MetadataResponse)
-    except (ConnectionClosed, TimeoutError):
+    except ConnectionClosed, TimeoutError:
         return False
     return True
 

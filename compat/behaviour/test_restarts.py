@@ -7,7 +7,7 @@ first halves. If the broker keeps nothing, one test fails and the others are ski
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -42,7 +42,6 @@ if TYPE_CHECKING:
 
     Restartable = tuple[Broker, Callable[[str], None]]
 
-T = TypeVar("T")
 
 pytestmark = [pytest.mark.restarts]
 
@@ -56,14 +55,14 @@ class Restarted:
     last_exchanges: dict[object, Any] = field(default_factory=dict)  # of those that failed
     keeps_data: bool = False
 
-    def prepared(self, preparation: Callable[[RawClient, str], T]) -> tuple[str, T]:
+    def prepared[T](self, preparation: Callable[[RawClient, str], T]) -> tuple[str, T]:
         name, result = self.results[preparation]
         if isinstance(result, BaseException):
             RawClient.latest = self.last_exchanges[preparation]
             raise result
         return name, result
 
-    def loaded(self, preparation: Callable[[RawClient, str], T]) -> tuple[str, T]:
+    def loaded[T](self, preparation: Callable[[RawClient, str], T]) -> tuple[str, T]:
         """Do as `prepared`, and wait until the topic has a leader."""
         name, result = self.prepared(preparation)
         assert self.end_offset(name) is not None, "the topic is gone"

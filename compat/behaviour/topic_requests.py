@@ -90,7 +90,7 @@ def is_ready(signs: Iterator[bool]) -> bool:
     """Return whether all signs hold. If their API does not work, only its own tests show that."""
     try:
         return all(signs)
-    except (NotServed, ProtocolError):
+    except NotServed, ProtocolError:
         time.sleep(BLIND_WAIT_S)
         return True
 

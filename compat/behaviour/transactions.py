@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.producers import (
     BROKERS_ADD_VERSION,
@@ -41,7 +41,6 @@ if TYPE_CHECKING:
     from kbroker.compat.raw import RawClient
     from kbroker.wire.messages.produce import PartitionProduceResponse
 
-    R = TypeVar("R")
 
 RETRIED_S = 30
 # The first versions for transaction.version 2: Produce and TxnOffsetCommit add their partitions to
@@ -52,7 +51,7 @@ IMPLICIT_COMMIT_VERSION = 5
 RETRIABLE = groups.RETRIABLE | {ErrorCode.CONCURRENT_TRANSACTIONS}
 
 
-def retried(ask: Callable[[], R], code: Callable[[R], int], wait: str = "transactions") -> R:
+def retried[R](ask: Callable[[], R], code: Callable[[R], int], wait: str = "transactions") -> R:
     """Repeat a request until its error is not one that clients retry, and return the response."""
     with patience(wait, RETRIED_S) as timeout_s:
         return read_until(ask, lambda answer: code(answer) not in RETRIABLE, timeout_s=timeout_s)

@@ -11,7 +11,7 @@ import time
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import count
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.brokers import Broker
 from kbroker.compat.compare import ANSWERED, CLOSED, FRAMES, GARBLED, NOTE, SILENT
@@ -36,7 +36,6 @@ if TYPE_CHECKING:
     from kbroker.compat.tree import Tree
     from kbroker.wire.message import Message
 
-    R = TypeVar("R", bound=Message)
 
 # Only a hanging broker takes this long, even on a busy machine.
 TIMEOUT_S = 60.0
@@ -117,7 +116,7 @@ class Pending:
     is_brief: bool = False  # the wait is short, since one broker is known to stay silent
     sent_at: float = field(default_factory=time.monotonic)
 
-    def answer(self, response: type[R]) -> R:
+    def answer[R: Message](self, response: type[R]) -> R:
         """Wait for the response. Raises NoAnswer if there is none."""
         found = self.peer.receive(self)
         is_withheld = isinstance(self.refusal, Unsafe) and self.step != PREPARATION
@@ -210,7 +209,7 @@ class Peer:
         found = nearest(self.served or self.versions, request.API_KEY or 0, Prefer(version))
         return version if found is None else found
 
-    def ask(
+    def ask[R: Message](
         self,
         step: str,
         request: Message,
@@ -250,7 +249,7 @@ class Peer:
         pending.is_brief = timeout_s <= SILENCE_S
         return self.receive(pending)
 
-    def quietly(self, request: Message, version: int, response: type[R]) -> R:
+    def quietly[R: Message](self, request: Message, version: int, response: type[R]) -> R:
         """Send a request without recording it, to prepare a scenario."""
         kept = len(self.transcript)
         try:
@@ -258,7 +257,7 @@ class Peer:
         finally:
             del self.transcript[kept:]
 
-    def ask_own(
+    def ask_own[R: Message](
         self, step: str, request: Message, version: int, response: type[R], items: str, name: str
     ) -> None:
         """Send a listing request, and record only the `items` that this scenario created."""
@@ -266,7 +265,7 @@ class Peer:
             answer: Any = self.transcript[-1].answer
             answer[items] = [one for one in answer[items] if str(one[name]).startswith(self.prefix)]
 
-    def note_from(
+    def note_from[R: Message](
         self,
         step: str,
         request: Message,
@@ -277,12 +276,12 @@ class Peer:
         """Record a value derived from a response, or else why there is none, and go on."""
         try:
             found = self.quietly(request, version, response)
-        except (NoAnswer, NotServed):
+        except NoAnswer, NotServed:
             self.note(step, self.latest.answer if self.latest else None)
         else:
             self.note(step, derive(found))
 
-    def until(
+    def until[R: Message](
         self,
         request: Message,
         version: int,
@@ -297,7 +296,7 @@ class Peer:
             time.sleep(POLL_INTERVAL_S)
         return found
 
-    def wait(
+    def wait[R: Message](
         self, request: Message, version: int, response: type[R], holds: Callable[[R], bool]
     ) -> None:
         """Wait like `until` for what the broker does in the background, if it can tell.
@@ -306,7 +305,7 @@ class Peer:
         """
         try:
             self.until(request, version, response, holds)
-        except (NoAnswer, NotServed):
+        except NoAnswer, NotServed:
             outcome = self.latest.answer if self.latest else None
             if not str(outcome).startswith((CLOSED, GARBLED, NOT_SENT)):
                 raise

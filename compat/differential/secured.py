@@ -12,7 +12,7 @@ from __future__ import annotations
 import re
 import time
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from kbroker.client.admin.acls import creation_request
 from kbroker.common.security.acl import (
@@ -50,7 +50,6 @@ if TYPE_CHECKING:
     from kbroker.compat.login import Login
     from kbroker.wire.message import Struct
 
-B = TypeVar("B", bound=BrokerProcess)
 
 BROKER_LOGIN, CONTROLLER_LOGIN = "LOGIN", "ADMIN"
 PASSWORD = "secret"
@@ -73,7 +72,7 @@ AUTHORIZING = {
 }
 
 
-def secured_broker(kind: type[B], folder: Path) -> B:
+def secured_broker[B: BrokerProcess](kind: type[B], folder: Path) -> B:
     """Configure kbroker or Apache Kafka for the scenarios in `scenarios/secured`."""
     names = ("PLAINTEXT", BROKER_LOGIN, "CONTROLLER", CONTROLLER_LOGIN)
     ports = free_ports(len(names))

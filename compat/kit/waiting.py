@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import asyncio
 import time
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
 
-T = TypeVar("T")
 
 # Tests are not about time: a wait that succeeds ends early, so the limit suits a busy machine.
 # Pass it also to a call that takes a limit of its own, such as a client's `flush`.
@@ -61,7 +60,7 @@ def attempts(
         time.sleep(interval_s)
 
 
-def until(
+def until[T](
     condition: Callable[..., T | None],
     explain: object = None,
     *,
@@ -77,7 +76,7 @@ def until(
     return found
 
 
-def read_until(
+def read_until[T](
     read: Callable[[], T],
     holds: Callable[[T], object],
     *,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from kbroker.wire.codes import ResourceType
 
@@ -12,9 +12,6 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from .metadata_image import MetadataImage
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 def difference(old: MetadataImage, new: MetadataImage) -> ImageDelta:
@@ -50,6 +47,6 @@ def difference(old: MetadataImage, new: MetadataImage) -> ImageDelta:
     return delta
 
 
-def _changed(old: Mapping[K, V], new: Mapping[K, V]) -> list[K]:
+def _changed[K, V](old: Mapping[K, V], new: Mapping[K, V]) -> list[K]:
     """Return the keys that were added, removed or changed."""
     return [key for key in {**old, **new} if old.get(key) != new.get(key)]

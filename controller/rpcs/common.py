@@ -5,7 +5,7 @@ The quorum has one partition of one topic, although the schemas allow more.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Final, Protocol
 
 from kbroker.controller.raft.messages import Known, Refusal
 from kbroker.controller.raft.voters import Endpoint, Endpoints, ReplicaKey, endpoint_of
@@ -21,11 +21,8 @@ if TYPE_CHECKING:
 PARTITION: Final = 0
 NOBODY: Final = -1
 
-P = TypeVar("P")
-N = TypeVar("N", covariant=True)
 
-
-class _Topic(Protocol[P]):
+class _Topic[P](Protocol):
     """A topic entry in a request or response."""
 
     topic_name: str
@@ -44,15 +41,15 @@ class _Node(Protocol):
     port: int
 
 
-class _MakesNode(Protocol[N]):
+class _MakesNode[N](Protocol):
     def __call__(self, *, node_id: int, host: str, port: int) -> N: ...
 
 
-class _MakesListener(Protocol[N]):
+class _MakesListener[N](Protocol):
     def __call__(self, *, name: str, host: str, port: int) -> N: ...
 
 
-def partition_of(topics: Iterable[_Topic[P]]) -> P:
+def partition_of[P](topics: Iterable[_Topic[P]]) -> P:
     """Return the metadata topic's partition entry.
 
     Raises RequestError (INVALID_REQUEST) unless there is exactly one.
@@ -60,7 +57,7 @@ def partition_of(topics: Iterable[_Topic[P]]) -> P:
     return only(each.partitions for each in topics if each.topic_name == CLUSTER_METADATA)
 
 
-def only(found: Iterable[Sequence[P]]) -> P:
+def only[P](found: Iterable[Sequence[P]]) -> P:
     """Return the only item in the lists. Raises RequestError unless there is exactly one."""
     listed = [each for some in found for each in some]
     if len(listed) != 1:
@@ -85,12 +82,12 @@ def endpoints_of(listeners: Iterable[_Listener]) -> Endpoints:
     return tuple((each.name, Endpoint(each.host, each.port)) for each in listeners)
 
 
-def listeners_of(endpoints: Endpoints, make: _MakesListener[N]) -> list[N]:
+def listeners_of[N](endpoints: Endpoints, make: _MakesListener[N]) -> list[N]:
     """Convert endpoints to listener entries. `make` is the request's own class for them."""
     return [make(name=name, host=where.host, port=where.port) for name, where in endpoints]
 
 
-def node_endpoints(known: Known, listener: str, make: _MakesNode[N]) -> list[N]:
+def node_endpoints[N](known: Known, listener: str, make: _MakesNode[N]) -> list[N]:
     """Return the leader's endpoint for `listener` as a list, which is empty if unknown."""
     endpoint = endpoint_of(known.endpoints, listener)
     if known.leader_id is None or endpoint is None:

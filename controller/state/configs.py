@@ -10,7 +10,7 @@ QuorumController.ConfigResourceExistenceChecker.
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from kbroker.common.containment import refusal
 from kbroker.controller.bootstrap import MIN_INSYNC_REPLICAS
@@ -46,7 +46,6 @@ if TYPE_CHECKING:
     from .config_schema import ConfigSchema
 
     Resource = AlterConfigsResource | alter_configs.AlterConfigsResource
-    ResourceT = TypeVar("ResourceT", AlterConfigsResource, alter_configs.AlterConfigsResource)
 
 CORDONED_LOG_DIRS: Final = "cordoned.log.dirs"
 VALUE_LENGTH_MAX: Final = 32_767
@@ -93,7 +92,7 @@ def decide_alter_configs(
     return Result(() if request.validate_only else records, response)
 
 
-def _decide(
+def _decide[ResourceT: (AlterConfigsResource, alter_configs.AlterConfigsResource)](
     resources: Sequence[ResourceT], change: Callable[[ResourceT], list[Message]]
 ) -> Steps[tuple[tuple[Message, ...], list[tuple[ErrorCode, str | None]]]]:
     """Return the records of all valid changes, and an error code and message per resource."""

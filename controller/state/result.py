@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message
 
-T_co = TypeVar("T_co", covariant=True)
 
-
-class Result(NamedTuple, Generic[T_co]):
+class Result[T](NamedTuple):
     """A decision's records, which have yet to be appended, and its response."""
 
     records: tuple[Message, ...]
-    response: T_co
+    response: T
     # A new kraft.version for the quorum. It is written before the records.
     kraft_version: int | None = None

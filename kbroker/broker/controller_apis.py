@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import cache
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from kbroker.broker.apis import APIS
 from kbroker.broker.handlers import api_versions, describe_cluster, envelope
@@ -41,10 +41,8 @@ if TYPE_CHECKING:
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.message import Message
 
-    RequestT = TypeVar("RequestT", bound=Message)
 
-
-def _serve(
+def _serve[RequestT: Message](
     request: type[RequestT],
     min_version: int,
     max_version: int,

@@ -8,7 +8,7 @@ every retry would. So no request waits while any controller request is overdue.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
@@ -18,7 +18,6 @@ from kbroker.wire.errors import ErrorCode, RequestError
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-T = TypeVar("T")
 
 PATIENCE_S: Final = 1.0
 PATIENCE_ALONE_S: Final = 10.0  # a node that is its own quorum waits only for its CPU and its disk
@@ -53,7 +52,7 @@ class ControllerRequests:
         self._running[name] = pending = _Pending(trio.current_time() + self._patience_s)
         self._start_soon(self._run, name, pending, work)
 
-    async def result(self, name: str, work: Callable[[], Awaitable[T]]) -> T:
+    async def result[T](self, name: str, work: Callable[[], Awaitable[T]]) -> T:
         """Begin `work` as `begin` does, and return its result.
 
         Raises RequestError if it fails, or with REQUEST_TIMED_OUT if it goes on in the background.

@@ -117,7 +117,7 @@ def run(arguments: argparse.Namespace) -> int:
         from kbroker.compat.command.main import main
 
         return main(arguments)
-    except (UserError, OutputError):
+    except UserError, OutputError:
         raise
     except Exception as error:  # Python's own status, 1, would say that something differs
         import traceback

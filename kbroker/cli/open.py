@@ -71,7 +71,7 @@ def run(arguments: argparse.Namespace) -> int:
             require_registry("The data of a test with a schema registry")
         with broker_process():
             trio.run(_serve, arguments, manifest, directory.path)
-    except (OutputError, BrokenPipeError):
+    except OutputError, BrokenPipeError:
         raise
     except Exception as error:  # edited data can break any invariant of a broker
         logging.getLogger("kbroker").info("cannot show the file", exc_info=error)

@@ -179,7 +179,6 @@ def _run_broker(serve: Callable[[], Awaitable[None]]) -> int:
         with broker_process():
             trio.run(serve)
     except BaseExceptionGroup as group:
-        # Not `except*`: before Python 3.11.4, an exception raised in it is wrapped in a group.
         stopped, others = group.split((BrokerStopped, UserError))
         if stopped is None or others is not None:
             raise

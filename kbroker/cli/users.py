@@ -142,7 +142,7 @@ def _read_password() -> str:
         else:
             line = sys.stdin.buffer.readline(PASSWORD_BYTES_MAX + 1).rstrip(b"\r\n")
         password = line.decode("utf-8-sig")
-    except (EOFError, OSError, UnicodeError):
+    except EOFError, OSError, UnicodeError:
         raise UserError("Cannot read a password in UTF-8 from standard input.") from None
     if not password or len(line) > PASSWORD_BYTES_MAX:
         raise UserError(f"The password must have 1 to {PASSWORD_BYTES_MAX} bytes.")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from math import inf
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -36,9 +36,8 @@ if TYPE_CHECKING:
 
     from kbroker.wire.message import Message
 
-    from .connection import Connect, ResponseT
+    from .connection import Connect
 
-T = TypeVar("T")
 TopicPartition = tuple[str, int]
 
 # 12 s in total: a dead broker stays leader until its session expires, after 9 s by default.
@@ -95,7 +94,9 @@ class Cluster:
 
     # --- requests
 
-    async def ask_any(self, request: Message, response_class: type[ResponseT]) -> ResponseT:
+    async def ask_any[ResponseT: Message](
+        self, request: Message, response_class: type[ResponseT]
+    ) -> ResponseT:
         """Send a request to any broker that responds.
 
         Known brokers come before bootstrap addresses, and those that have failed come last.
@@ -113,7 +114,7 @@ class Cluster:
         assert failure is not None, "there is a bootstrap address"
         raise failure
 
-    async def ask(
+    async def ask[ResponseT: Message](
         self,
         node_id: int,
         request: Message,
@@ -134,7 +135,7 @@ class Cluster:
                 raise Disconnected(f"Broker {node_id} is not in the cluster.")
         return await self._connection(address)
 
-    async def retry(self, operation: Callable[[], Awaitable[T]]) -> T:
+    async def retry[T](self, operation: Callable[[], Awaitable[T]]) -> T:
         """Run `operation`, and retry it after a retriable error.
 
         Gives up after PATIENCE_S or ATTEMPTS_MAX attempts, not counting those made while a

@@ -6,7 +6,7 @@ from contextlib import nullcontext
 from functools import cache
 from math import inf
 from struct import Struct
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 import trio
 
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
     from kbroker.wire.message import Message
 
-ResponseT = TypeVar("ResponseT", bound="Message")
 
 # Fault rules and the journal tell the senders apart by their client ids.
 CLIENT_ID = "kbroker"  # a command, which is a client like any other
@@ -69,7 +68,7 @@ if TYPE_CHECKING:
     Connect = Callable[[str, int], Awaitable[Stream]]
 
     class Ask(Protocol):
-        async def __call__(
+        async def __call__[ResponseT: Message](
             self, request: Message, response_class: type[ResponseT]
         ) -> ResponseT: ...
 
@@ -163,7 +162,7 @@ class Connection:
             raise
         return connection
 
-    async def ask(
+    async def ask[ResponseT: Message](
         self,
         request: Message,
         response_class: type[ResponseT],
@@ -180,7 +179,7 @@ class Connection:
         body = await self._exchange(request, request.API_KEY, version, timeout_s)
         return await self._decode(body, request.API_KEY, version, response_class)
 
-    async def _decode(
+    async def _decode[ResponseT: Message](
         self, body: memoryview, api_key: int, version: int, response_class: type[ResponseT]
     ) -> ResponseT:
         try:
@@ -258,7 +257,7 @@ class Connection:
             return
         raise Disconnected(f"The login at {self.address} took over {self._timeout_s:g} s.")
 
-    async def _ask_during_login(
+    async def _ask_during_login[ResponseT: Message](
         self, request: Message, response_class: type[ResponseT]
     ) -> ResponseT:
         api_key = request.API_KEY

@@ -8,10 +8,8 @@ from typing import Final, Protocol
 # For durations that are only reported, as in metrics. It is cheaper than Trio's clock and does not
 # jump when a test advances time. Simulations do not replace it, so nothing may be decided by it.
 stopwatch_s: Final = time.perf_counter
-# For the order of events, also between the processes of a machine. On Windows before Python 3.13,
-# `time.monotonic` has steps of 16 ms, within which the order would be lost.
-_IS_COARSE: Final = time.get_clock_info("monotonic").resolution > 0.001
-monotonic_s: Final = time.perf_counter if _IS_COARSE else time.monotonic
+# For the order of events, also between the processes of a machine.
+monotonic_s: Final = time.monotonic
 
 
 class Clock(Protocol):

@@ -5,12 +5,11 @@ Kafka leaves both visible to clients and in its logs.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable
 
-K = TypeVar("K")
 
 _INT_MASK = 0xFFFFFFFF
 _INT_SIGN = 0x80000000
@@ -38,7 +37,9 @@ def combined_hash(hashes: Iterable[int], start: int = 1) -> int:
     return start
 
 
-def hash_map_order(keys: Collection[K], hash_of: Callable[[K], int], capacity: int = 16) -> list[K]:
+def hash_map_order[K](
+    keys: Collection[K], hash_of: Callable[[K], int], capacity: int = 16
+) -> list[K]:
     """Sort keys, given in insertion order, into the iteration order of a Java HashMap.
 
     This order decides where Kafka breaks a tie by taking the first key found. `capacity` is the
@@ -47,7 +48,9 @@ def hash_map_order(keys: Collection[K], hash_of: Callable[[K], int], capacity: i
     return sorted(keys, key=hash_map_key(len(keys), hash_of, capacity))
 
 
-def hash_map_key(size: int, hash_of: Callable[[K], int], capacity: int = 16) -> Callable[[K], int]:
+def hash_map_key[K](
+    size: int, hash_of: Callable[[K], int], capacity: int = 16
+) -> Callable[[K], int]:
     """Return the sort key of `hash_map_order` for a map with `size` keys."""
     table_size = 1
     while table_size < capacity or size > table_size * 3 // 4:
@@ -60,7 +63,7 @@ def hash_map_key(size: int, hash_of: Callable[[K], int], capacity: int = 16) -> 
     return bucket
 
 
-def scala_set_order(keys: Collection[K], hash_of: Callable[[K], int]) -> list[K]:
+def scala_set_order[K](keys: Collection[K], hash_of: Callable[[K], int]) -> list[K]:
     """Sort keys into the iteration order of Scala 2.13's mutable.HashSet.
 
     Its table grows one key earlier than Java's, and each bucket is sorted by signed hash code.

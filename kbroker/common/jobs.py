@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, TypeVarTuple
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -11,12 +11,11 @@ from .containment import contained
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-Arguments = TypeVarTuple("Arguments")
 
 RESTART_S: Final = 1.0  # so that a lasting failure neither takes the CPU nor floods the log
 
 
-async def run_contained(
+async def run_contained[*Arguments](
     what: str, job: Callable[[*Arguments], Awaitable[object]], *arguments: *Arguments
 ) -> None:
     """Run `job` once, and contain its exception."""
@@ -24,7 +23,7 @@ async def run_contained(
         await job(*arguments)
 
 
-async def keep_running(
+async def keep_running[*Arguments](
     what: str, job: Callable[[*Arguments], Awaitable[object]], *arguments: *Arguments
 ) -> None:
     """Run `job` until it returns, and start it again after each contained exception."""

@@ -21,7 +21,7 @@ from kbroker.config.keys.security import SecurityKeys
 from kbroker.config.keys.server import ServerKeys
 
 from .definition.fixed import LISTENER_PREFIX, is_fixed_name
-from .definition.key import PER_BROKER, READ_ONLY, Key, T, keys_of
+from .definition.key import PER_BROKER, READ_ONLY, Key, keys_of
 from .definition.values import Value, text_of
 from .keys import known_keys
 
@@ -80,14 +80,14 @@ class BrokerValues(
         self._texts = static
         self._values = self._parse_all(static)
 
-    def resolve(self, key: Key[T]) -> T:
+    def resolve[T: Value](self, key: Key[T]) -> T:
         return cast("T", self._values.get(key.name, self.keys.get(key.name, key).default))
 
     def value(self, name: str) -> Value:
         """Return the value of a key by name. One of a later release has its default."""
         return self.resolve(self.keys.get(name) or BROKER_KEYS[name])
 
-    def for_listener(self, listener: str, key: Key[T]) -> T:
+    def for_listener[T: Value](self, listener: str, key: Key[T]) -> T:
         """Return a listener's `listener.name.NAME.KEY` override, or else the key's value."""
         own = f"{LISTENER_PREFIX}{listener.lower()}.{key.name}"
         return cast("T", self._values[own]) if own in self._values else self.resolve(key)

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 from kbroker.common.patterns import Pattern, PatternError
 from kbroker.config.keys.client_metrics import ClientMetricsKeys
 
-from .definition.key import Key, T, keys_of
+from .definition.key import Key, keys_of
+from .definition.values import Value
 from .errors import ConfigError
 from .keys import known_keys
 
@@ -40,7 +41,7 @@ class ClientMetricsConfig(ClientMetricsKeys):
     def __init__(self, values: Mapping[str, str]) -> None:
         self.overrides = values
 
-    def resolve(self, key: Key[T]) -> T:
+    def resolve[T: Value](self, key: Key[T]) -> T:
         text = self.overrides.get(key.name)
         return key.default if text is None else key.parse_stored(text)
 

@@ -9,8 +9,8 @@ from kbroker.config.keys.group import GroupKeys
 from kbroker.config.keys.topic import TopicKeys
 from kbroker.storage.log_config import LogConfig
 
-from .definition.key import STRING, Key, Keyed, T, keys_of
-from .definition.values import LONG_MAX
+from .definition.key import STRING, Key, Keyed, keys_of
+from .definition.values import LONG_MAX, Value
 from .errors import ConfigError
 from .keys import known_keys
 
@@ -35,7 +35,7 @@ class Overrides(Keyed):
         self.overrides = overrides
         self.broker = broker
 
-    def resolve(self, key: Key[T]) -> T:
+    def resolve[T: Value](self, key: Key[T]) -> T:
         text = self.overrides.get(key.name)
         if text is not None:
             return key.parse(text)
@@ -53,7 +53,7 @@ class Overrides(Keyed):
 class TopicConfig(Overrides, TopicKeys):
     """A topic's typed config values. Rebuilt when they or the broker's change."""
 
-    def resolve(self, key: Key[T]) -> T:
+    def resolve[T: Value](self, key: Key[T]) -> T:
         own, text = topic_keys(self.broker.release).get(key.name), self.overrides.get(key.name)
         if own is None:
             return key.default
@@ -73,7 +73,7 @@ class TopicConfig(Overrides, TopicKeys):
             return self.broker.value(f"log.{_DIFFERENCE}")
         return value
 
-    def is_set(self, key: Key[T]) -> bool:
+    def is_set[T: Value](self, key: Key[T]) -> bool:
         """Return True if the topic or the broker sets the key, even to its default."""
         return key.name in self.overrides or any(
             self.broker.text(synonym.name) is not None for synonym in key.synonyms
@@ -91,7 +91,7 @@ class TopicConfig(Overrides, TopicKeys):
 class GroupConfig(Overrides, GroupKeys):
     """The typed values of one group's keys."""
 
-    def resolve(self, key: Key[T]) -> T:
+    def resolve[T: Value](self, key: Key[T]) -> T:
         value = super().resolve(key)
         if key.type is STRING and isinstance(value, tuple):
             return cast("T", value[0] if value else None)  # the first of the broker's list

@@ -6,7 +6,7 @@ import os
 import signal
 from contextlib import AsyncExitStack, asynccontextmanager
 from tempfile import TemporaryFile
-from typing import IO, TYPE_CHECKING, NamedTuple, TypeVar
+from typing import IO, TYPE_CHECKING, NamedTuple
 
 import trio
 
@@ -22,11 +22,9 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping
     from contextlib import AbstractAsyncContextManager
 
-T = TypeVar("T")
-
 
 @asynccontextmanager
-async def started(program: str, opening: AbstractAsyncContextManager[T]) -> AsyncIterator[T]:
+async def started[T](program: str, opening: AbstractAsyncContextManager[T]) -> AsyncIterator[T]:
     """Start a command by entering `opening`. Raises UserError if the command cannot be run."""
     async with AsyncExitStack() as stack:
         try:

@@ -17,7 +17,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from importlib import import_module
 from importlib.machinery import PathFinder, SourceFileLoader
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.apis import load_handlers
 
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from importlib.machinery import ModuleSpec
     from types import ModuleType
 
-    T = TypeVar("T")
 
 LATE_MODULES = (
     "kbroker.broker.coordinators.group.choice",
@@ -79,7 +78,7 @@ class _Spare:
             return False
         return True
 
-    def call(self, read: Callable[[], T]) -> T:
+    def call[T](self, read: Callable[[], T]) -> T:
         """Call `read`, and once more with the descriptor released if no other one was free."""
         try:
             return read()
@@ -111,5 +110,5 @@ class _Finder:
             loader.get_code = partial(self._read, loader.get_code)
         return spec
 
-    def _read(self, read: Callable[[str], T], name: str) -> T:
+    def _read[T](self, read: Callable[[str], T], name: str) -> T:
         return self._spare.call(partial(read, name))

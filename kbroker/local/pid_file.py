@@ -11,7 +11,7 @@ import logging
 import os
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.storage.disk.reserved_space import RESERVE_FILE
@@ -23,7 +23,6 @@ from kbroker.system.files.errors import is_held, outwait
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-T = TypeVar("T")
 
 _ATTEMPTS_MAX: Final = 3
 
@@ -68,7 +67,7 @@ def owner_of(directory: str) -> int | None:
     try:
         with open(_open(path, os.O_RDONLY), "rb") as file:
             pid = files.locking_process(file.fileno())
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except OSError as error:
         raise UserError(f"Cannot read {path}: {error.strerror}.") from error
@@ -100,7 +99,7 @@ def create_in_data(path: str, flags: int) -> int:
     return _open(path, flags | os.O_CREAT)
 
 
-def _outwait_owner(call: Callable[[], T]) -> T:
+def _outwait_owner[T](call: Callable[[], T]) -> T:
     """Repeat a call that finds the lock taken, on a system where its owner may have ended."""
     return outwait(call, lambda error: files.UNLOCKS_LATE and isinstance(error, _InUse))
 

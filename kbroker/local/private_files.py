@@ -57,7 +57,7 @@ def open_private(path: str) -> BinaryIO:
             raise NotPrivate(f"{path} is not a regular file.")
         if (problem := files.why_not_private(descriptor, path)) is not None:
             raise NotPrivate(problem)
-    except (NotPrivate, OSError):
+    except NotPrivate, OSError:
         os.close(descriptor)
         raise
     return open(descriptor, "rb")

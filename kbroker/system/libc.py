@@ -17,7 +17,7 @@ def function(name: str) -> _NamedFuncPointer | None:
         import ctypes  # not at the top: most starts do without it
 
         return ctypes.CDLL(None, use_errno=True)[name]
-    except (ImportError, OSError, AttributeError):  # no ctypes, a static Python, or musl
+    except ImportError, OSError, AttributeError:  # no ctypes, a static Python, or musl
         return None
 
 

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import timedelta
 from functools import wraps
-from typing import Any, ParamSpec, TypeAlias, TypeVar
+from typing import Any, TypeAlias
 
 from kbroker.common.inputs import PORT_MAX, UserError, setting_text
 from kbroker.harness.control.errors import ControlError, InvalidArgument, unknown
@@ -19,9 +19,6 @@ from .defaults import ALLOW_KEY, CHAOS_KEY, CHECK_KEY, RELEASE_KEY
 Topics: TypeAlias = Sequence[str] | Mapping[str, int]
 Settings: TypeAlias = Mapping[str, str | int | float | bool | os.PathLike[str]]
 Duration: TypeAlias = timedelta | float  # a number is seconds
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 def topic_texts(topics: Topics) -> list[str]:
@@ -93,7 +90,7 @@ def given(variables: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in variables.items() if name != "self"}
 
 
-def suggesting(method: Callable[P, T]) -> Callable[P, T]:
+def suggesting[**P, T](method: Callable[P, T]) -> Callable[P, T]:
     """Make a method refuse an unknown keyword with InvalidArgument and a suggestion."""
     code = method.__code__
     known = code.co_varnames[1 : code.co_argcount + code.co_kwonlyargcount]

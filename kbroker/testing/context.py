@@ -6,7 +6,7 @@ import atexit
 import os
 from contextlib import ExitStack
 from functools import wraps
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self
 
 from kbroker.harness.control.errors import ControlError
 
@@ -19,14 +19,11 @@ if TYPE_CHECKING:
 
     from .plans import Plan
 
-KafkaT = TypeVar("KafkaT", bound=Operations)
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _NOT_RUNNING = "The broker is not running. Call start() first, or use a `with` block."
 
 
-class KafkaContext(Generic[KafkaT]):
+class KafkaContext[KafkaT: Operations]:
     """A broker or cluster that runs during a `with` block, or from `start()` to `stop()`.
 
     While it runs, this object also has the attributes of its Kafka or KafkaCluster. If it is never
@@ -77,7 +74,7 @@ class KafkaContext(Generic[KafkaT]):
         self._kafka = None
         self._stack.__exit__(kind, error, traceback)
 
-    def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
+    def __call__[**P, T](self, function: Callable[P, T]) -> Callable[P, T]:
         """Decorate a function, so that each call has a fresh broker or cluster."""
 
         @wraps(function)

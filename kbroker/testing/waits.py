@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import threading
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from .arguments import given, suggesting
 
@@ -18,11 +18,8 @@ if TYPE_CHECKING:
     from .faults import Rule
     from .remote import Remote
 
-ResultT = TypeVar("ResultT")
-NodeT = TypeVar("NodeT")
 
-
-class Waits(Generic[ResultT, NodeT]):
+class Waits[ResultT, NodeT]:
     """Each wait raises WaitTimeout after `timeout`, with a message that says what is missing."""
 
     def __init__(self, wait: Callable[[str, Fields], Any]) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import trio
 from trio import current_time
@@ -14,7 +14,6 @@ if TYPE_CHECKING:
 
     from .steps import Steps
 
-T = TypeVar("T")
 
 TURN_S: Final = 0.001
 ORDINARY_LOGS: Final = 16  # in place of ORDINARY_ENTRIES, if each entry creates or reads files
@@ -46,13 +45,13 @@ class Turns:
         if self.is_over():
             await self.pause()
 
-    async def run(self, steps: Steps[T]) -> T:
+    async def run[T](self, steps: Steps[T]) -> T:
         """Return the result of the steps, after as many turns as they need."""
         while (end := self._advance(steps)) is None:
             await self.pause()
         return end[0]
 
-    def run_eagerly(self, steps: Steps[T]) -> T | Coroutine[Any, Any, T]:
+    def run_eagerly[T](self, steps: Steps[T]) -> T | Coroutine[Any, Any, T]:
         """Return the result if this turn is enough, or else a coroutine. Only for the hot APIs."""
         end = self._advance(steps)
         return self._run_later(steps) if end is None else end[0]
@@ -73,7 +72,7 @@ class Turns:
     async def _wait(self) -> None:
         await self._between()
 
-    def _advance(self, steps: Steps[T]) -> tuple[T] | None:
+    def _advance[T](self, steps: Steps[T]) -> tuple[T] | None:
         """Run steps until the turn is over. Return their result in a tuple if they have ended."""
         try:
             while True:
@@ -84,6 +83,6 @@ class Turns:
         except StopIteration as end:
             return (end.value,)
 
-    async def _run_later(self, steps: Steps[T]) -> T:
+    async def _run_later[T](self, steps: Steps[T]) -> T:
         await self.pause()
         return await self.run(steps)

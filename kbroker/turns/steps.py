@@ -14,21 +14,20 @@ from __future__ import annotations
 from collections.abc import Generator
 from heapq import merge
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
 
-T = TypeVar("T")
-R = TypeVar("R")
-Steps = Generator[Any, None, T]  # yields `int | None`, with which mypy refuses a bare `yield`
+# It yields `int | None`, with which mypy refuses a bare `yield`.
+type Steps[T] = Generator[Any, None, T]
 
 ORDINARY_ENTRIES: Final = 128  # work of up to this size never pauses
 LARGE_ENTRIES: Final = 1024  # a response with more is large
 ENTRIES_A_STEP: Final = 64  # where one entry is too little work to read the clock for it
 
 
-def at_once(steps: Steps[T]) -> T:
+def at_once[T](steps: Steps[T]) -> T:
     """Run all steps without a pause, and return the result."""
     try:
         while True:
@@ -38,7 +37,7 @@ def at_once(steps: Steps[T]) -> T:
         return result
 
 
-def converted(items: Collection[T], convert: Callable[[T], R | None]) -> Steps[list[R]]:
+def converted[T, R](items: Collection[T], convert: Callable[[T], R | None]) -> Steps[list[R]]:
     """Return `convert(item)` for each item, except where that is None."""
     if len(items) <= ORDINARY_ENTRIES:
         results = [result for each in items if (result := convert(each)) is not None]
@@ -52,7 +51,7 @@ def converted(items: Collection[T], convert: Callable[[T], R | None]) -> Steps[l
     return results
 
 
-def keep(items: list[T], is_kept: Callable[[T], bool]) -> Steps[None]:
+def keep[T](items: list[T], is_kept: Callable[[T], bool]) -> Steps[None]:
     """Filter a list in place. The removed items are freed in steps too."""
     if not items:
         yield  # its caller may go through many empty lists
@@ -63,7 +62,7 @@ def keep(items: list[T], is_kept: Callable[[T], bool]) -> Steps[None]:
         yield len(part)
 
 
-def in_order(items: Collection[T], key: Callable[[T], Any] | None = None) -> Steps[list[T]]:
+def in_order[T](items: Collection[T], key: Callable[[T], Any] | None = None) -> Steps[list[T]]:
     """Return `sorted(items, key=key)`."""
     if len(items) <= LARGE_ENTRIES:
         return sorted(items, key=key)  # type: ignore[type-var, arg-type]
@@ -80,7 +79,7 @@ def in_order(items: Collection[T], key: Callable[[T], Any] | None = None) -> Ste
     return results
 
 
-def _taken(items: list[T], count: int) -> Iterator[list[T]]:
+def _taken[T](items: list[T], count: int) -> Iterator[list[T]]:
     """Empty a list from its start, `count` items at a time."""
     items.reverse()
     while items:

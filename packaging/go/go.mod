@@ -1,3 +1,3 @@
 module kbroker.test/kbroker
 
-go 1.21
+go 1.27

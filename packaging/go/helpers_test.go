@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -88,8 +89,8 @@ func record(t *testing.T, body func(*recorder)) (r *recorder) {
 		if problem := recover(); problem != nil && problem != r {
 			panic(problem)
 		}
-		for i := len(r.cleanups) - 1; i >= 0; i-- {
-			r.cleanups[i]()
+		for _, v := range slices.Backward(r.cleanups) {
+			v()
 		}
 	}()
 	body(r)

@@ -67,7 +67,7 @@ func TestBrokersShareAHostAndOneThatHasEndedIsReplaced(t *testing.T) {
 
 func TestAHostThatHasEndedWhileIdleIsReplacedByTheNextStart(t *testing.T) {
 	program := kbroker.Program(script(t, greet, responses(started)))
-	for i := 0; i < 3; i++ {
+	for range 3 {
 		equal(t, must(kbroker.New(ctx, program)).Bootstrap(), "fake:1")
 	}
 }

@@ -101,7 +101,7 @@ func TestTheClockTakesAndReturnsDurations(t *testing.T) {
 	t.Parallel()
 	kafka := kbroker.Start(t)
 	equal(t, must(kafka.Clock().Advance(ctx, 1500*time.Millisecond)), 1500*time.Millisecond)
-	for i := 0; i < 3; i++ {
+	for range 3 {
 		must(kafka.Clock().Advance(ctx, 99*365*24*time.Hour))
 	}
 	equal(t, must(kafka.Status(ctx)).Advanced > 290*365*24*time.Hour, true)
@@ -134,7 +134,7 @@ func TestAnEndedContextEndsAWaitAndBeginsNoOperation(t *testing.T) {
 	short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
 	defer cancel()
 	fails(t, kafka.Wait().Topic(short, "late"), context.DeadlineExceeded)
-	for i := 0; i < 20; i++ {
+	for range 20 {
 		fails(t, errorOf(kafka.Faults().FillDisk(short)), context.DeadlineExceeded)
 	}
 	check(kafka.CreateTopics(ctx, []string{"late"})) // the response to the wait arrives after all

@@ -1,8 +1,8 @@
 # kbroker with the layout and the scripts of apache/kafka and confluentinc/cp-kafka.
 # Build it from the repository's root, or with packaging/image/build.
 
-# Any Debian or Ubuntu image whose python3 is 3.11 or later and has the module venv.
-ARG BASE=python:3.13-slim
+# Any Debian or Ubuntu image whose python3 is 3.14 or later and has the module venv.
+ARG BASE=python:3.14-slim
 
 # A stage of its own, so that the libraries are installed again only if these lists change.
 FROM ${BASE} AS requirements
@@ -92,7 +92,7 @@ RUN if ! (command -v busybox && command -v curl && command -v jq && command -v n
     done \
     # The official Python images have no bytecode, and compiling it would slow down every start.
     && python3 -m compileall -q -j 0 \
-        -x '/(site-packages|config-[^/]*|ensurepip|idlelib|lib2to3|pydoc_data|test|tkinter|turtledemo)/' \
+        -x '/(site-packages|config-[^/]*|ensurepip|idlelib|pydoc_data|test|tkinter|turtledemo)/' \
         "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')" \
     && groupadd --non-unique --gid 1000 appuser \
     && useradd --non-unique --uid 1000 --gid 1000 --groups 0 --shell /bin/bash appuser \

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import binascii
 import re
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage.errors import CorruptFile
 from kbroker.storage.file_names import partition_dir
@@ -41,7 +41,6 @@ _CHECKPOINT_VERSION = 0
 _RESERVED_UUIDS = 100  # Kafka's DirectoryId reserves the lowest ids
 _SPACES = re.compile(r"\s+")
 
-Entry = TypeVar("Entry")
 Partition = tuple[str, int]  # topic, partition
 
 
@@ -63,7 +62,7 @@ def _decode(path: str, content: bytes) -> str:
 # Checkpoints.
 
 
-def _read_entries(disk: Disk, path: str, parse: Callable[[str], Entry]) -> list[Entry]:
+def _read_entries[Entry](disk: Disk, path: str, parse: Callable[[str], Entry]) -> list[Entry]:
     """Read a checkpoint's entries, or none if the file is missing or empty.
 
     `parse` must raise ValueError for a malformed line.
@@ -71,7 +70,7 @@ def _read_entries(disk: Disk, path: str, parse: Callable[[str], Entry]) -> list[
     return _parse_entries(path, _read_text(disk, path) or "", parse)
 
 
-def _parse_entries(path: str, text: str, parse: Callable[[str], Entry]) -> list[Entry]:
+def _parse_entries[Entry](path: str, text: str, parse: Callable[[str], Entry]) -> list[Entry]:
     lines = text.splitlines()
     if not lines:
         return []
@@ -192,7 +191,7 @@ def read_partition_metadata(disk: Disk, path: str) -> bytes | None:
         raise CorruptFile(path, f"the file has version {fields.get('version')}, expected 0")
     try:
         topic_id = parse_uuid(fields["topic_id"])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise CorruptFile(path, f"invalid topic id: {fields.get('topic_id')}") from None
     if not any(topic_id):
         raise CorruptFile(path, "the topic id is zero")

@@ -92,7 +92,7 @@ class Cleaning:
         self._truncations = log.durability.truncations
         self._directory = log.directory.path
 
-    def steps(self) -> Generator[Callable[[], object], None, None]:
+    def steps(self) -> Generator[Callable[[], object]]:
         """Yield the blocking steps. Close the generator if you stop early.
 
         Raises CleaningAborted if the log changes. Steps may also raise DiskError, CorruptBatch or

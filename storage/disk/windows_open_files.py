@@ -15,7 +15,7 @@ import threading
 import time
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, Final, NamedTuple, cast
 from weakref import WeakSet, WeakValueDictionary, ref
 
 from kbroker.storage import file_names
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger("kbroker.storage.open_files")
 
-T = TypeVar("T")
 
 _ASIDE: Final = "kbroker-open"
 _SEPARATOR: Final = re.compile(r"(?<=[^/\\])[/\\]+|[/\\]")  # a share begins with two
@@ -161,7 +160,7 @@ class Reopening:
     def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
 
-    def outwait(self, call: Callable[[], T]) -> T:
+    def outwait[T](self, call: Callable[[], T]) -> T:
         try:
             return outwait(call, lambda error: isinstance(error, FileHeld), self.sleep)
         except FileHeld as error:
@@ -359,7 +358,7 @@ class ReopeningFile:
             raise DiskError(self.path, "the file is closed")
         return self.place, self.disk.below.open(self.place.path())
 
-    def _change(self, call: Callable[[File], T]) -> T:
+    def _change[T](self, call: Callable[[File], T]) -> T:
         def change(file: File) -> T:
             result = call(file)
             self.size = file.size
@@ -367,10 +366,10 @@ class ReopeningFile:
 
         return self._use(change)
 
-    def _use(self, call: Callable[[File], T]) -> T:
+    def _use[T](self, call: Callable[[File], T]) -> T:
         return self.disk.outwait(partial(self._attempt, call))
 
-    def _attempt(self, call: Callable[[File], T]) -> T:
+    def _attempt[T](self, call: Callable[[File], T]) -> T:
         """Call with the open file. Raises FileHeld at once if another program is in the way."""
         with self.lock:
             if self.opened is None:

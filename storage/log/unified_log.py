@@ -19,7 +19,7 @@ from __future__ import annotations
 import logging
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from kbroker.storage import file_names
 from kbroker.storage.disk.interface import syncing
@@ -63,7 +63,6 @@ if TYPE_CHECKING:
     from .recovery_point import Durability
     from .validator import ValidatedBatch
 
-T = TypeVar("T")
 
 logger = logging.getLogger("kbroker.storage.log")
 
@@ -505,7 +504,7 @@ class Log:
             with syncing():
                 file.fsync()
 
-    def with_roll(self, append: Callable[[], T]) -> T:
+    def with_roll[T](self, append: Callable[[], T]) -> T:
         """Do as `Partition.with_roll` does, for a log without one, such as the metadata log."""
         try:
             return append()
@@ -542,7 +541,7 @@ class Log:
         replay_producers(producers, self.segments, end_offset=offset, now_ms=self.now_ms)
         return producers
 
-    def with_descriptors(self, use: Callable[[], T]) -> T:
+    def with_descriptors[T](self, use: Callable[[], T]) -> T:
         """Call `use`, and retry once after freeing descriptors if it runs out of them."""
         try:
             return use()

@@ -419,7 +419,7 @@ class ProducerState:
         """Restore the producers of deleted segments, if retention has left a copy of them."""
         try:
             entries = self.snapshots.read_copy(offset)
-        except (FileNotFoundError, CorruptSnapshot):
+        except FileNotFoundError, CorruptSnapshot:
             return
         logger.warning("%s: restoring the snapshot from its copy", self.snapshots.path(offset))
         self._load(entries, now_ms)

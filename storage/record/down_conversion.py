@@ -73,7 +73,7 @@ def to_old_format(
                 size = min(size, len(messages))
             if len(messages) >= size:
                 break
-    except (CorruptBatch, InvalidRecord, UnsupportedCompression):
+    except CorruptBatch, InvalidRecord, UnsupportedCompression:
         if not messages:
             raise
     if messages:

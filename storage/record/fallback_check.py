@@ -131,7 +131,7 @@ def timestamp_delta_range(
                     return None
             elif at + 1 != size:
                 return None
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         return None
     if end != len(data):
         return None

@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from statistics import mean
 from tempfile import mkdtemp
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from kbroker.local.syncing import UNSYNCED
 from tests.bench import load
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from tests.bench.sizes import Sizes
     from tests.interop.quorum.nodes import Node
 
-T = TypeVar("T")
 
 NODES = frozenset({1, 2, 3})
 TOPIC = "bench-replicated"
@@ -103,6 +102,6 @@ def _single_records(cluster: list[Node], topic: str, sizes: Sizes) -> Findings:
     return Findings({f"replication.p{each}": at(times, each) for each in (50, 99)})
 
 
-def turns(sides: list[T], runs: int) -> list[T]:
+def turns[T](sides: list[T], runs: int) -> list[T]:
     """Return the order of the runs, which is reversed in every other round."""
     return [side for run in range(runs) for side in (sides[::-1] if run % 2 else sides)]

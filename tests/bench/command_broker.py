@@ -2,10 +2,13 @@
 
 import shlex
 import subprocess
-from pathlib import Path
+from typing import TYPE_CHECKING
 
 from kbroker.compat.brokers import BrokerProcess
 from kbroker.compat.kit.ports import free_ports
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 
 class CommandBroker(BrokerProcess):

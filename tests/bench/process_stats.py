@@ -119,7 +119,7 @@ def _family(pid: int) -> list[int]:
         if entry.name.isdigit():
             try:
                 parents[int(entry.name)] = int(_stat(int(entry.name))[_PARENT])
-            except (FileNotFoundError, ProcessLookupError):
+            except FileNotFoundError, ProcessLookupError:
                 continue  # it ended while we looked
     family = [pid]
     for member in family:  # grows while it is walked

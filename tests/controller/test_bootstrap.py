@@ -316,7 +316,7 @@ async def test_a_power_loss_while_bootstrap_records_are_added_loses_nothing(seed
     try:
         async with machine.running():
             pass
-    except* (PowerLoss, StorageError):
+    except* PowerLoss, StorageError:
         pass
     machine.disk.power_loss(rng)
     async with machine.running() as controller:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import random
+from contextlib import suppress
 
 import pytest
 import trio
@@ -87,10 +88,8 @@ async def test_acknowledged_changes_survive_a_power_loss_at_any_disk_call(seed: 
     promises = Promises()
     for _ in range(LIVES):
         machine.disk.crash_at = machine.disk.calls + rng.randint(1, 250)
-        try:
+        with suppress(PowerLoss, StorageError):
             await live(machine, promises, rng)
-        except* (PowerLoss, StorageError):
-            pass
         machine.disk.power_loss(rng)
     await live(machine, promises, rng)
     assert promises.kept

@@ -1,8 +1,11 @@
 """The jars of Apache Kafka's client, Streams and Connect, fetched on first use."""
 
-from pathlib import Path
+from typing import TYPE_CHECKING
 
 from kbroker.compat.apache import chosen, kafka_jars
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 
 def streams_libs() -> Path:

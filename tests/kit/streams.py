@@ -1,8 +1,11 @@
 """Read frames from a Trio stream."""
 
-from trio.abc import ReceiveStream
+from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.frames import SIZE
+
+if TYPE_CHECKING:
+    from trio.abc import ReceiveStream
 
 
 async def receive_up_to(stream: ReceiveStream, size: int) -> bytes:

@@ -1,12 +1,14 @@
 """Wait for a condition under Trio."""
 
 import inspect
-from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import trio
 
 from kbroker.compat.kit.waiting import INTERVAL_S, TIMEOUT_S, WaitTimeout
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 
 async def until_async(

@@ -5,15 +5,13 @@ import json
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.drills.accepting.suggesting import with_advice
 from kbroker.drills.bug_grouping import bugs_in
 from kbroker.drills.catalogue import drill_of
 from kbroker.drills.judge.baseline.run import judge_baseline
-from kbroker.drills.judge.inputs import BaselineRun, Reference
 from kbroker.drills.judge.rounds import judge_start
-from kbroker.drills.options import Options
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.report_building.bugs import with_bugs
 from kbroker.drills.report_building.coverage import promise_results, promised_by, service_results
@@ -22,6 +20,10 @@ from kbroker.drills.report_types import DrillReport
 from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 
 from .encoding import decode, encode
+
+if TYPE_CHECKING:
+    from kbroker.drills.judge.inputs import BaselineRun, Reference
+    from kbroker.drills.options import Options
 
 FOLDER = Path(__file__).with_name("recorded")
 SUFFIX = ".json.gz"

@@ -30,7 +30,7 @@ from collections import Counter
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from math import inf
-from typing import TYPE_CHECKING, Self, TypeVar
+from typing import TYPE_CHECKING, Self
 
 from kbroker.common.releases.release import DEFAULT, NAMES
 
@@ -51,7 +51,6 @@ if TYPE_CHECKING:
     from .faults.drawn import Fault
     from .simulator.cluster import Node, SimCluster
 
-StormT = TypeVar("StormT", bound="Storm")
 
 SEEDS = 1 << 32
 LIMIT_S = 600.0  # of virtual time; longer than the faults and the timeouts that follow them
@@ -211,7 +210,7 @@ def _leaves(error: BaseException) -> Iterator[BaseException]:
         yield error
 
 
-def shrunk(storm: StormT, fails: Callable[[StormT], object] = failure) -> StormT:
+def shrunk[StormT: Storm](storm: StormT, fails: Callable[[StormT], object] = failure) -> StormT:
     """Reduce a failing simulation to the fewest and shortest faults that still fail."""
     faults = list(storm.all_faults)
     size = len(faults)

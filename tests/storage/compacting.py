@@ -51,7 +51,7 @@ def clean(
     return cleaning
 
 
-def finish(steps: Generator[Callable[[], object], None, None]) -> None:
+def finish(steps: Generator[Callable[[], object]]) -> None:
     with closing(steps):
         for step in steps:
             step()

@@ -13,7 +13,6 @@ from .record import observe
 
 def unpack(release, folder):
     with tarfile.open(Path(__file__).with_name(f"{release}.tar.xz")) as tar:
-        tar.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
         tar.extractall(folder)
 
 

@@ -6,7 +6,7 @@ from copy import copy
 from dataclasses import replace
 from enum import Enum, auto
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from kbroker.broker.requests.api import IN_HANDLER, OPEN, Api, Handler
 from kbroker.broker.requests.authorized_operations import NOT_ASKED
@@ -25,8 +25,6 @@ if TYPE_CHECKING:
     from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message
 
-    T = TypeVar("T")
-    R = TypeVar("R")
 
 AccessRule: TypeAlias = "Callable[[Any, Call], Result]"
 
@@ -136,7 +134,7 @@ class Call:
         verdicts = [is_allowed(part) for part in parts]
         return self._proceed_with(verdicts, request, fields, resource, message, order)
 
-    async def check_each(self, parts: Collection[T], check: Callable[[T], R]) -> list[R]:
+    async def check_each[T, R](self, parts: Collection[T], check: Callable[[T], R]) -> list[R]:
         """Return the results of `check`, which are not None. Many parts take turns."""
         verdicts = await self.ctx.turns.run(converted(parts, check))
         # A topic that was created in a pause has passed without a check.
@@ -144,7 +142,7 @@ class Call:
             verdicts = [check(part) for part in parts]
         return verdicts
 
-    async def split(
+    async def split[T](
         self, parts: Collection[T], is_allowed: Callable[[T], bool]
     ) -> tuple[list[T], list[T]]:
         """Return the allowed parts and the denied ones. Many parts take turns."""
@@ -223,7 +221,7 @@ class Call:
         )
 
 
-def split(parts: Iterable[T], is_allowed: Callable[[T], bool]) -> tuple[list[T], list[T]]:
+def split[T](parts: Iterable[T], is_allowed: Callable[[T], bool]) -> tuple[list[T], list[T]]:
     """Return the allowed parts and the denied ones."""
     allowed: list[T] = []
     denied: list[T] = []
@@ -232,12 +230,12 @@ def split(parts: Iterable[T], is_allowed: Callable[[T], bool]) -> tuple[list[T],
     return allowed, denied
 
 
-def _split_by(verdicts: list[bool], parts: Iterable[T]) -> tuple[list[T], list[T]]:
+def _split_by[T](verdicts: list[bool], parts: Iterable[T]) -> tuple[list[T], list[T]]:
     left = iter(verdicts)
     return split(parts, lambda _: next(left))
 
 
-def changed(struct: T, **fields: object) -> T:
+def changed[T](struct: T, **fields: object) -> T:
     """Return a shallow copy with other values in some fields.
 
     Rules leave the request itself alone: if the handler fails, dispatch refuses all of its parts.

@@ -414,7 +414,7 @@ class Moves:
         plan = begin_flush(move.future)
         try:
             await trio.to_thread.run_sync(plan.run)
-        except (DiskFull, trio.Cancelled):
+        except DiskFull, trio.Cancelled:
             abandon_flush(move.future, plan)
             raise
         except DiskError as error:

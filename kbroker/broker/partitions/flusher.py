@@ -106,6 +106,6 @@ class Flusher:
         """Run the flush in a thread. Raises DiskError if it fails."""
         try:
             await trio.to_thread.run_sync(plan.run, limiter=self._limiter)
-        except (DiskFull, trio.Cancelled):
+        except DiskFull, trio.Cancelled:
             abandon_flush(flushed, plan)
             raise

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import logging
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import (
@@ -51,7 +51,6 @@ if TYPE_CHECKING:
     from .followers import IsrChange
     from .interfaces import IsrKeeper, PartitionListener, PartitionStore
 
-T = TypeVar("T")
 
 ISOLATION_READ_COMMITTED = 1
 ACKS_ALL, ACKS_LEADER, ACKS_NONE = -1, 1, 0
@@ -345,7 +344,7 @@ class Partition:
         info = self.with_roll(append, self.request_flush, may_sync=True)
         return CommitFuture(self._commits, info.last_offset)
 
-    def with_roll(
+    def with_roll[T](
         self, append: Callable[[], T], request_flush: Callable[[Partition], None], *, may_sync: bool
     ) -> T:
         """Call a leader's or a follower's `append`. If it needs a new segment, roll and repeat it.

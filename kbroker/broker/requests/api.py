@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.broker.requests.refusal import refuse as refuse_with_one_code
 from kbroker.wire.api_keys import API_TABLE, ApiKey
@@ -87,10 +87,7 @@ class Api:
         )
 
 
-RequestT = TypeVar("RequestT", bound="Message")
-
-
-def serve(
+def serve[RequestT: Message](
     request: type[RequestT],
     min_version: int,
     max_version: int,

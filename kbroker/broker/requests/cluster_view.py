@@ -10,7 +10,7 @@ from __future__ import annotations
 from copy import copy
 from functools import partial
 from operator import attrgetter
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.controller.image.parts import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
 from kbroker.turns.steps import at_once
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from kbroker.controller.image.metadata_image import BrokerImage, MetadataImage, PartitionImage
     from kbroker.turns.steps import Steps
 
-T = TypeVar("T")
 
 NO_NODE = -1
 READS_IN_STEPS_MAX = 3
@@ -57,7 +56,7 @@ def copies(partitions: Iterable[PartitionImage]) -> list[PartitionCopy]:
     return list(map(partial(tuple.__new__, PartitionCopy), fields))
 
 
-def at_one_offset(image: MetadataImage, read: Callable[[], Steps[T]]) -> Steps[T]:
+def at_one_offset[T](image: MetadataImage, read: Callable[[], Steps[T]]) -> Steps[T]:
     """Return the result of steps during which the image has not changed.
 
     A change starts them again. After READS_IN_STEPS_MAX attempts, they run without a pause.

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from math import inf
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import trio
 
@@ -18,15 +18,12 @@ if TYPE_CHECKING:
 
     Callback = Callable[[Any], Any] | None
 
-T = TypeVar("T")
-U = TypeVar("U")
-
 
 def _nothing() -> None:
     pass
 
 
-class DelayedOperation(Generic[T]):
+class DelayedOperation[T]:
     """Watches for an event or a deadline, and then produces `result`.
 
     Its owner is the purgatory, or a task that awaits it. The owner calls `try_complete` when
@@ -77,7 +74,7 @@ class DelayedOperation(Generic[T]):
 
     # Code around a handler chains callbacks, as on a promise. Both return this same operation.
 
-    def then(self, convert: Callable[[T], U]) -> DelayedOperation[U]:
+    def then[U](self, convert: Callable[[T], U]) -> DelayedOperation[U]:
         """Replace the result with `convert(result)` on completion."""
         self._callbacks.append((convert, None))
         return self  # type: ignore[return-value]
@@ -134,7 +131,7 @@ class DelayedOperation(Generic[T]):
             await changed.wait()
 
 
-class DelayedCoroutine(DelayedOperation[T]):
+class DelayedCoroutine[T](DelayedOperation[T]):
     """Waits for a coroutine. Its owner must await `run` in a task, even if only to cancel it."""
 
     __slots__ = ("_coroutine",)

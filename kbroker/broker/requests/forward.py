@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from itertools import chain, islice
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.requests.services import ControllerServices
@@ -17,10 +17,8 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.services import NodeContext
     from kbroker.wire.message import Message, Request
 
-    ResponseT = TypeVar("ResponseT", bound=Message)
 
-
-async def forward(request: Request[ResponseT], ctx: NodeContext) -> ResponseT:
+async def forward[ResponseT: Message](request: Request[ResponseT], ctx: NodeContext) -> ResponseT:
     """Forward a request to the controller, as the handler of any API that it decides alone.
 
     `controller/decisions.py` names the function that decides.
@@ -33,7 +31,7 @@ async def forward(request: Request[ResponseT], ctx: NodeContext) -> ResponseT:
     return response
 
 
-async def forward_or_refuse(
+async def forward_or_refuse[ResponseT: Message](
     request: Request[ResponseT],
     ctx: NodeContext,
     refuse: Callable[[Any, int, ErrorCode, str | None], ResponseT],

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.common.java_order import hash_map_order
 from kbroker.controller.image.parts import NO_LEADER
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
 
     from .services import RequestContext, Services
 
-E = TypeVar("E")
 
 _MOVED: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
@@ -60,7 +59,7 @@ def add_share_leaders(
     response.node_endpoints = leader_endpoints(leader_ids, endpoint_class, ctx)
 
 
-def leader_endpoints(
+def leader_endpoints[E](
     leader_ids: Iterable[int], endpoint_class: Callable[..., E], ctx: RequestContext
 ) -> list[E]:
     """Return the endpoint of each known leader once, in the order of Kafka's hash map."""

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    PartT = TypeVar("PartT")
 
 # Accessors for a topic's key, and for its partitions in most messages.
 NAME: Final = attrgetter("name")
@@ -16,7 +15,7 @@ TOPIC_ID: Final = attrgetter("topic_id")
 PARTITIONS: Final = attrgetter("partitions")
 
 
-def each_once(
+def each_once[PartT](
     topics: Iterable[PartT],
     key: Callable[[PartT], object],
     partitions: Callable[[PartT], list[Any]] = PARTITIONS,
@@ -30,7 +29,7 @@ def each_once(
     return list(merged.values())
 
 
-def filled(answers: Sequence[PartT | None], others: Sequence[PartT]) -> list[PartT]:
+def filled[PartT](answers: Sequence[PartT | None], others: Sequence[PartT]) -> list[PartT]:
     """Fill the None entries of `answers` from `others`, in order."""
     assert sum(each is None for each in answers) == len(others), "each place gets an answer"
     rest = iter(others)

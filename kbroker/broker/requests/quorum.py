@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
 from kbroker.broker.requests.forward import forward
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -20,12 +20,13 @@ if TYPE_CHECKING:
     )
     from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
 
-    ResponseT = TypeVar("ResponseT", bound=Message)
 
 RAFT_FETCH_SINCE = 12  # KIP-595
 
 
-async def ask_quorum(request: Request[ResponseT], ctx: ControllerContext) -> ResponseT:
+async def ask_quorum[ResponseT: Message](
+    request: Request[ResponseT], ctx: ControllerContext
+) -> ResponseT:
     """Handle Vote (KIP-595) and the other Raft requests.
 
     `controller/rpcs` converts them, and `controller/raft` responds.

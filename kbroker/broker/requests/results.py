@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import types
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     # A response, something to await for it, or None if the request has no response.
     Result = Message | DelayedOperation[Any] | Coroutine[Any, Any, Message | None] | None
 
-T = TypeVar("T")
 
 # For `isinstance`, which is several times slower with `collections.abc.Awaitable`.
 AWAITABLE: Final = (DelayedOperation, types.CoroutineType)
@@ -50,7 +49,7 @@ def then(result: Result, convert: Callable[[Any], Message | None]) -> Result:
     return convert(result)
 
 
-async def convert_later(result: Awaitable[Any], convert: Callable[[Any], T]) -> T:
+async def convert_later[T](result: Awaitable[Any], convert: Callable[[Any], T]) -> T:
     """Wait for a result, and return it converted."""
     return convert(await result)
 
@@ -82,13 +81,15 @@ def _amend(amend: Callable[[Any], None], response: Any) -> Any:
     return response
 
 
-async def timed(work: Awaitable[T], note: Callable[[float], None]) -> T:
+async def timed[T](work: Awaitable[T], note: Callable[[float], None]) -> T:
     """Await `work`, and pass to `note` the seconds of each stretch between its waits."""
     return await _timed(work.__await__(), note)
 
 
 @types.coroutine
-def _timed(work: Generator[Any, Any, T], note: Callable[[float], None]) -> Generator[Any, Any, T]:
+def _timed[T](
+    work: Generator[Any, Any, T], note: Callable[[float], None]
+) -> Generator[Any, Any, T]:
     resumed_with = None
     while True:
         since_s = trio.current_time()

@@ -13,7 +13,7 @@ from __future__ import annotations
 import logging
 from contextlib import suppress
 from math import inf
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -46,7 +46,6 @@ if TYPE_CHECKING:
     from .dispatch import Dispatcher
     from .route import Dispatched
 
-RequestT = TypeVar("RequestT", bound="Message")
 
 REAUTHENTICATION_INTERVAL_S_MIN: Final = 1.0
 _HANDSHAKE: Final = ApiKey.SASL_HANDSHAKE.to_bytes(2)  # as a request begins
@@ -222,7 +221,7 @@ class SaslSession:
         return DelayedCoroutine(respond_and_close())
 
 
-def _decode(
+def _decode[RequestT: Message](
     expected: type[RequestT], header: RequestHeader, view: memoryview, limits: Limits
 ) -> RequestT:
     """Decode the only request that may come now. Raises CloseConnection for any other."""

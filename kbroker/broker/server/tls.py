@@ -193,7 +193,7 @@ class TlsTransport:
         self._unsent = self._take_output()
         try:
             return bool(self._unsent) and self._flush(False)
-        except (OSError, trio.ClosedResourceError):
+        except OSError, trio.ClosedResourceError:
             return False
 
     def close(self) -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import logging
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 import trio
 
@@ -39,7 +39,6 @@ if TYPE_CHECKING:
     from .context import ShareContext
     from .persister import Persister
 
-T = TypeVar("T")
 
 log = logging.getLogger("kbroker.share")
 
@@ -169,7 +168,7 @@ class GroupState:
         finally:
             self._busy.pop(group_id).set()
 
-    async def _decide(
+    async def _decide[T](
         self, group_id: str, edit: Callable[[StateTopicsEditor], T], *, creates: bool = False
     ) -> T:
         """Run a decision in the group coordinator, and return its value once it is committed."""

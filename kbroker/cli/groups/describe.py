@@ -76,7 +76,7 @@ async def _describe(cluster: Cluster, arguments: argparse.Namespace) -> None:
         if arguments.all_groups:
             listings = [listing for listing in listings if listing.type in DESCRIBED_TYPES]
         groups = await describe_groups(cluster, listings)
-        shapes = list(map(_shape, groups, await lags_without_commit(cluster, groups)))
+        shapes = list(map(_shape, groups, await lags_without_commit(cluster, groups), strict=True))
         if rates is not None:
             rates.add_to(shapes, trio.current_time())
         if arguments.state:

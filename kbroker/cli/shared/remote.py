@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
 
     from .options.arguments import PartitionsArgument
 
-T = TypeVar("T")
 
 BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
 BOOTSTRAP_DEFAULT = "127.0.0.1:9092"
@@ -82,7 +81,7 @@ def parse_bootstrap(text: str, option: str) -> list[tuple[str, int]]:
     return [parse_address(each, option) for each in entries]
 
 
-def with_cluster(arguments: argparse.Namespace, task: Callable[[Cluster], Awaitable[T]]) -> T:
+def with_cluster[T](arguments: argparse.Namespace, task: Callable[[Cluster], Awaitable[T]]) -> T:
     """Run `task` with the cluster behind --bootstrap. Raises UserError if it fails."""
 
     async def run() -> T:
@@ -92,7 +91,7 @@ def with_cluster(arguments: argparse.Namespace, task: Callable[[Cluster], Awaita
     return run_client(run)
 
 
-async def explaining_failure(cluster: Cluster, task: Callable[[Cluster], Awaitable[T]]) -> T:
+async def explaining_failure[T](cluster: Cluster, task: Callable[[Cluster], Awaitable[T]]) -> T:
     """Run `task`. If its retries run out while the quorum is lost, name that in the ClientError."""
     try:
         return await task(cluster)
@@ -107,7 +106,7 @@ async def explaining_failure(cluster: Cluster, task: Callable[[Cluster], Awaitab
         raise
 
 
-def run_client(task: Callable[[], Awaitable[T]]) -> T:
+def run_client[T](task: Callable[[], Awaitable[T]]) -> T:
     """Run `task` under Trio. Raises UserError in place of a ClientError."""
     try:
         return trio.run(task)

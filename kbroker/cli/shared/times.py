@@ -29,7 +29,7 @@ def parse_time_ms(text: str, option: str, now: int | None = None) -> int:
     current = now_ms() if now is None else now
     try:
         time_ms = _time_ms(text, current)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise UserError(
             f"{option} {text}: expected a time such as 2026-01-31T12:00:00, milliseconds since "
             "1970, or a duration such as 10m for ten minutes ago."
@@ -65,6 +65,6 @@ def time_text(timestamp_ms: int) -> str:
     """Format a timestamp as ISO 8601 in UTC, or as a number if the year is out of range."""
     try:
         moment = datetime.fromtimestamp(timestamp_ms / 1000, UTC)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         return str(timestamp_ms)
     return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")

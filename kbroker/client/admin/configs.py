@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from kbroker.client.cluster import Cluster
-    from kbroker.client.connection import ResponseT
     from kbroker.wire.message import Message
     from kbroker.wire.messages.describe_configs import DescribeConfigsResourceResult
 
@@ -128,7 +127,7 @@ def _config(config: DescribeConfigsResourceResult) -> Config:
     )
 
 
-async def _ask(
+async def _ask[ResponseT: Message](
     cluster: Cluster, node: int | None, request: Message, response_class: type[ResponseT]
 ) -> ResponseT:
     if node is None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from kbroker.client.errors import ClientError, check
 from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
@@ -43,8 +43,6 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.consumer_group_describe import DescribedGroup
     from kbroker.wire.messages.offset_fetch import OffsetFetchResponseGroup
 
-MessageT = TypeVar("MessageT", bound=Message)
-NameT = TypeVar("NameT", str, tuple[str, int])
 
 CONSUMER_TYPE = "consumer"  # the groups of KIP-848; older brokers have only classic ones
 SHARE_TYPE = "share"
@@ -413,7 +411,7 @@ _KINDS: Final = {
 }
 
 
-def _union(groups: Iterable[Iterable[NameT]]) -> list[NameT]:
+def _union[NameT: (str, tuple[str, int])](groups: Iterable[Iterable[NameT]]) -> list[NameT]:
     return sorted({name for names in groups for name in names})
 
 
@@ -444,7 +442,7 @@ def subscribed_topics(subscription: bytes) -> list[str]:
     return [] if decoded is None else decoded.topics
 
 
-def _decoded(message_class: type[MessageT], content: bytes) -> MessageT | None:
+def _decoded[MessageT: Message](message_class: type[MessageT], content: bytes) -> MessageT | None:
     """Decode a version-prefixed consumer protocol message, or return None if it is invalid."""
     if len(content) < _VERSION_BYTES:
         return None

@@ -6,7 +6,7 @@ Without a controller no broker is fenced, so the metadata still shows dead broke
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -20,14 +20,13 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import Cluster
 
-T = TypeVar("T")
 
 # Without a controller, a broker looks for one for longer than a person wants to wait.
 PATIENCE_S: Final = 3.0
 BROKERS_ASKED: Final = 2  # the first may be isolated
 
 
-async def ask_controller(cluster: Cluster, ask: Callable[[], Awaitable[T]]) -> T | None:
+async def ask_controller[T](cluster: Cluster, ask: Callable[[], Awaitable[T]]) -> T | None:
     """Return the result of `ask`, or None if no controller responds in time.
 
     Raises ClientError if the request is refused.

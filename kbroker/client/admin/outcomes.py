@@ -11,7 +11,6 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable
 
     from kbroker.client.cluster import Cluster, TopicPartition
-    from kbroker.client.connection import ResponseT
     from kbroker.wire.message import Message
 
 
@@ -51,7 +50,7 @@ class Outcomes:
                 self.take(topic, index, ErrorCode.LEADER_NOT_AVAILABLE)
         return leaders
 
-    async def ask(
+    async def ask[ResponseT: Message](
         self, leader: int, request: Message, response_class: type[ResponseT]
     ) -> ResponseT | None:
         """Send a request to a leader. If it is unreachable, note the error and return None."""

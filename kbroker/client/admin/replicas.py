@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from typing import TypeAlias
 
     from kbroker.client.cluster import Cluster, Partition, Topic, TopicPartition
-    from kbroker.client.connection import ResponseT
     from kbroker.wire.message import Message
 
     from .cluster_state import Reassignment
@@ -211,7 +210,7 @@ async def describe_partitions(
     return found
 
 
-async def _ask_any(
+async def _ask_any[ResponseT: Message](
     cluster: Cluster, request: Message, response_class: type[ResponseT]
 ) -> ResponseT:
     return await cluster.retry(lambda: cluster.ask_any(request, response_class))

@@ -208,7 +208,7 @@ class FetchedBatch(NamedTuple):
             offsets, timestamps, keys, values, headers = columns_in(content, self.header)
         topics, partitions = repeat(self.where[0]), repeat(self.where[1])
         columns = (topics, partitions, offsets, timestamps, repeat(kind), keys, values, headers)
-        records, position = map(ConsumedRecord, *columns), self.position
+        records, position = map(ConsumedRecord, *columns, strict=False), self.position
         if min(offsets, default=position) >= position:
             return list(records)
         return [each for each in records if each.offset >= position]

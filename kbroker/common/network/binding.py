@@ -13,7 +13,7 @@ import _socket
 import errno
 import socket
 from contextlib import ExitStack, contextmanager
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import address_text
 from kbroker.system.sockets import bind_for_listening, error_text
@@ -21,7 +21,6 @@ from kbroker.system.sockets import bind_for_listening, error_text
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-_Socket = TypeVar("_Socket", bound=_socket.socket)
 _Address = tuple[int, tuple[object, ...]]  # a family, and the argument of `bind`
 
 LOOPBACK_IPV4: Final = "127.0.0.1"
@@ -45,9 +44,9 @@ class BindError(OSError):
     host: str
 
 
-def bind_sockets(
-    create: Callable[[int, int], _Socket], host: str, port: int, *, both_families: bool = False
-) -> list[_Socket]:
+def bind_sockets[Socket: _socket.socket](
+    create: Callable[[int, int], Socket], host: str, port: int, *, both_families: bool = False
+) -> list[Socket]:
     """Bind a socket from `create` to each address of `host` that this machine has.
 
     An empty host is 0.0.0.0, and port 0 is one that is free on all addresses. With `both_families`,
@@ -85,7 +84,7 @@ def _shortest(host: str) -> str:
         return host
     try:
         return socket.inet_ntop(socket.AF_INET6, socket.inet_pton(socket.AF_INET6, host))
-    except (OSError, ValueError):  # it has a scope, or the resolver will refuse it
+    except OSError, ValueError:  # it has a scope, or the resolver will refuse it
         return host
 
 
@@ -117,11 +116,11 @@ def _literal(host: str) -> _Address:
     return socket.AF_INET6 if ":" in host else socket.AF_INET, (host, 0)
 
 
-def _bind_all(
-    create: Callable[[int, int], _Socket], own: list[_Address], others: list[_Address], port: int
-) -> list[_Socket]:
+def _bind_all[Socket: _socket.socket](
+    create: Callable[[int, int], Socket], own: list[_Address], others: list[_Address], port: int
+) -> list[Socket]:
     """Bind those of the addresses that this machine has, which must include one of `own`."""
-    bound: list[_Socket] = []
+    bound: list[Socket] = []
     with ExitStack() as on_failure:
         for at, (family, (host, _, *scope)) in enumerate((*own, *others), 1):
             sock = None

@@ -8,7 +8,7 @@ from __future__ import annotations
 import _socket
 import socket
 from contextlib import ExitStack
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from kbroker.system.sockets import refuse_connections
 
@@ -17,12 +17,10 @@ from .binding import bind_socket, bind_sockets
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-_Socket = TypeVar("_Socket", bound=_socket.socket)
 
-
-def reserve_port(
-    create: Callable[[int, int], _Socket], host: str, port: int, *, both_families: bool = False
-) -> list[ReservedPort[_Socket]]:
+def reserve_port[Socket: _socket.socket](
+    create: Callable[[int, int], Socket], host: str, port: int, *, both_families: bool = False
+) -> list[ReservedPort[Socket]]:
     """Reserve a port on each address that `bind_sockets` binds. Raises OSError."""
     with ExitStack() as on_failure:
         bound = bind_sockets(create, host, port, both_families=both_families)
@@ -36,10 +34,10 @@ def reserve_port(
     return reserved
 
 
-class ReservedPort(Generic[_Socket]):
+class ReservedPort[Socket: _socket.socket]:
     """The port on one address. `listen` may replace its `socket`."""
 
-    def __init__(self, create: Callable[[int, int], _Socket], bound: _Socket) -> None:
+    def __init__(self, create: Callable[[int, int], Socket], bound: Socket) -> None:
         self.socket = bound
         self.address = bound.getsockname()
         self._create = create

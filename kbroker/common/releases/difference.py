@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-K = TypeVar("K", int, str)
 
-
-def changed(
+def changed[K: (int, str)](
     later: Mapping[K, object], *, without: Collection[K], other: Mapping[K, object]
 ) -> dict[K, object]:
     """Return the table `later` without some keys and with `other` rows, sorted by key."""

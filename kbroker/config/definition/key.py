@@ -9,7 +9,7 @@ the broker says so at a start that sets it.
 from __future__ import annotations
 
 from enum import Enum
-from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar, cast, overload
+from typing import TYPE_CHECKING, NamedTuple, cast, overload
 
 from kbroker.config.errors import ConfigError
 
@@ -19,7 +19,6 @@ from .values import ConfigType, Value, parse
 if TYPE_CHECKING:
     from .validators import Validator
 
-T = TypeVar("T", bound=Value)
 Strings = tuple[str, ...]
 
 
@@ -42,7 +41,7 @@ class Synonym(NamedTuple):
     factor: int = 1
 
 
-class Key(Generic[T]):
+class Key[T: Value]:
     """One key.
 
     `synonyms`: the broker keys that are read for it, best first (a broker key's own name among
@@ -123,7 +122,7 @@ class Key(Generic[T]):
 class Keyed:
     """A class whose attributes are Keys; in its instances they are the keys' values."""
 
-    def resolve(self, key: Key[T]) -> T:
+    def resolve[T: Value](self, key: Key[T]) -> T:
         """Return the key's value in this configuration."""
         raise NotImplementedError
 

@@ -28,7 +28,7 @@ def run(words: Sequence[str]) -> int:
         raise UserError(f"SIGNAL={text} names no signal.")
     try:
         os.kill(_broker_pid(), chosen)
-    except (FileNotFoundError, ConnectionRefusedError, ProcessLookupError):
+    except FileNotFoundError, ConnectionRefusedError, ProcessLookupError:
         print("No kafka server to stop")
         return 1
     except OSError as error:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
 
     from .options import Options
 
-T = TypeVar("T")
 
 API_TIMEOUT_MS = 60_000
 RETRY_S = 0.1
@@ -148,7 +147,7 @@ def tell_of_unused(properties: Mapping[str, str], used: Collection[str]) -> None
         print(f"These settings have no effect here: {', '.join(unused)}.", file=sys.stderr)
 
 
-def with_cluster(target: Target, task: Callable[[Cluster], Awaitable[T]]) -> T:
+def with_cluster[T](target: Target, task: Callable[[Cluster], Awaitable[T]]) -> T:
     """Run `task` once a broker responds. Raises UserError if none does, or if the task fails."""
 
     async def run() -> T:

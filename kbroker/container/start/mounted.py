@@ -169,7 +169,7 @@ def _check_readable(directory: str) -> None:
     """Raise UserError for a mount whose files would be missed, such as the settings for logins."""
     try:
         os.listdir(ROOT + directory)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return
     except OSError as error:
         if os.path.lexists(ROOT + directory):
@@ -182,7 +182,7 @@ def _check_readable(directory: str) -> None:
 def _names_in(directory: str) -> list[str]:
     try:
         return sorted(os.listdir(ROOT + directory))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
     except OSError as error:
         log.warning("ignoring the files in %s: %s", directory, error.strerror)

@@ -13,7 +13,7 @@ import re
 from dataclasses import replace
 from functools import lru_cache
 from itertools import combinations
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.bug_keys import own_symptom, symptom_of
 from kbroker.drills.faults.moments import RESERVED_NAMES
@@ -31,8 +31,6 @@ if TYPE_CHECKING:
     from kbroker.drills.report_types import DrillFinding
 
 
-T = TypeVar("T")
-
 EXPLAINED_MAX: Final = 30  # how many of a finding's results are diagnosed one by one
 
 
@@ -49,7 +47,7 @@ def entries_covering(
     return sorted({number for each in numbers for number in each})
 
 
-def divided_by_cause(
+def divided_by_cause[T](
     results: Sequence[T],
     explain: Callable[[Sequence[T]], DrillFinding],
     is_accepted: Callable[[DrillFinding], object],

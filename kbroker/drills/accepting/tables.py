@@ -10,7 +10,7 @@ import json
 import re
 from collections.abc import Mapping
 from dataclasses import fields
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import suggestion
 from kbroker.config.parsers.allowances import RULE_NAMES
@@ -27,7 +27,6 @@ from .ids import check_id
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
 
-T = TypeVar("T")
 
 TABLES: Final = ("accept", "keep")
 # Not `command-failed`: such a round has no results, so accepting it would hide every harm.
@@ -109,7 +108,7 @@ def _table_text(name: str, values: Mapping[str, object]) -> str:
     return f"\n[[{name}]]\n{''.join(lines)}"
 
 
-def _read_each(
+def _read_each[T](
     name: str, tables: object, keys: Sequence[str], read: Callable[[Mapping[str, object]], T]
 ) -> list[T]:
     if not isinstance(tables, list | tuple) or not all(isinstance(e, Mapping) for e in tables):

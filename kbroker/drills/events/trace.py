@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 from itertools import islice
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from kbroker.drills.faults.events import (
     Aborted,
@@ -35,7 +35,6 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import TopicPartition
 
-S = TypeVar("S", bound=Step)
 EVER: Final = float("inf")
 LOCATIONS_MAX: Final = 100  # per input record, which may circle between retry topics for ever
 _GroupPartition: TypeAlias = "tuple[str, TopicPartition]"
@@ -99,7 +98,7 @@ class Trace:
     unanswered_link: str | None = None
     hops: Sequence[Trace] = ()  # for its story: all its steps, in this and in earlier services
 
-    def of(self, kind: type[S], after_s: float = -EVER, before_s: float = EVER) -> list[S]:
+    def of[S: Step](self, kind: type[S], after_s: float = -EVER, before_s: float = EVER) -> list[S]:
         return [e for e in self.steps if isinstance(e, kind) and after_s < e.time_s < before_s]
 
     def changes(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from enum import Enum, Flag, auto
 from functools import cache
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple, Protocol, TypeAlias
 
 from kbroker.harness.control.rules import Effect
 
@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from .moments import Callee, CallMoment
     from .profile import Profile
 
-E = TypeVar("E")
 Question: TypeAlias = Literal["availability", "duplicates", "loss", "order", "backlog", "speed"]
 Action: TypeAlias = "Callable[[Context], Awaitable[None]]"
 EffectOf: TypeAlias = "Callable[[Facts], Effect]"
@@ -214,7 +213,7 @@ class Proof(NamedTuple):
     matches: Callable[[Event], bool]
 
 
-def proof(missing: str, kind: type[E], when: Callable[[E], object] = lambda _: True) -> Proof:
+def proof[E](missing: str, kind: type[E], when: Callable[[E], object] = lambda _: True) -> Proof:
     return Proof(missing, lambda event: isinstance(event, kind) and bool(when(event)))
 
 

@@ -177,7 +177,7 @@ def _begins_as_json(output: Output) -> bool:
 def _is_broken_json(output: Output) -> bool:
     try:
         json.loads(output.contents[1].decode(errors="replace"))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return _begins_as_json(output)
     return False
 

@@ -11,7 +11,7 @@ import json
 import os
 import re
 from dataclasses import fields, is_dataclass, replace
-from typing import TYPE_CHECKING, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Final, cast
 from urllib.parse import quote, unquote
 
 from kbroker.drills.commands import shell_text
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from kbroker.drills.options.services import ServiceOptions
     from kbroker.drills.report_types import DrillReport, DrillResult
 
-T = TypeVar("T")
 
 HIDDEN: Final = "[hidden]"
 IN_FILE: Final = "[arguments in the options file]"
@@ -116,7 +115,7 @@ class Passwords:
             return _in_places(text, self._ordinary.__contains__)
         return text
 
-    def hide_in(self, value: T) -> T:
+    def hide_in[T](self, value: T) -> T:
         """Return a copy of a report or a result without passwords, except in its commands."""
         return _with_texts(value, self.hide) if self._known else value
 
@@ -266,7 +265,7 @@ def _in_places(text: str, is_hidden: Callable[[str], bool]) -> str:
     return text
 
 
-def _with_texts(value: T, change: Callable[[str], str]) -> T:
+def _with_texts[T](value: T, change: Callable[[str], str]) -> T:
     """Return a copy of a report or a part of it, with `change` applied to each free-form string."""
     if isinstance(value, str):
         return cast("T", change(value))

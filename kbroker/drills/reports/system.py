@@ -247,8 +247,8 @@ def _picture(
     are_calls = (boxes[a].nodes[0].kind == boxes[b].nodes[0].kind for a, b in edges)
     return element(
         "svg",
-        *map(_arrow, layout.routes, are_calls),
-        *map(_box, boxes, layout.corners),
+        *map(_arrow, layout.routes, are_calls, strict=True),
+        *map(_box, boxes, layout.corners, strict=True),
         width=f"{layout.width:.0f}",
         height=f"{layout.height + 4:.0f}",
         role="img",

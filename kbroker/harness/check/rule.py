@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeAlias
 
 from kbroker.common.text import printable
 
@@ -21,11 +21,9 @@ ENTRIES_MAX: Final = 10_000
 GRACE_S: Final = 10.0  # the time that a client has to disprove a suspicion
 
 Claim: TypeAlias = CheckFinding | LogQuestion
-K = TypeVar("K")
-V = TypeVar("V")
 
 
-class Table(OrderedDict[K, V]):
+class Table[K, V](OrderedDict[K, V]):
     """A size-limited dict. When it is full, `put` evicts the least recently written entry."""
 
     def __init__(self, limit: int, on_overflow: Callable[[], None] = lambda: None) -> None:

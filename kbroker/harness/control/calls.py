@@ -18,11 +18,9 @@ from typing import (
     Any,
     Concatenate,
     NotRequired,
-    ParamSpec,
     Protocol,
     TypeAlias,
     TypedDict,
-    TypeVar,
 )
 
 if TYPE_CHECKING:
@@ -34,9 +32,7 @@ if TYPE_CHECKING:
     from .link import Call
     from .messages import Fields
 
-    P = ParamSpec("P")
-    T = TypeVar("T")
-    HubMethod: TypeAlias = Callable[Concatenate["HubCalls", P], Awaitable[T]]
+    type HubMethod[**P, T] = Callable[Concatenate[HubCalls, P], Awaitable[T]]
 
     # By the topic's id in hex: the digest of its records in the seed, or "" until all are written.
     SeedNotes: TypeAlias = dict[str, str]
@@ -256,7 +252,7 @@ class HubCalls(Protocol):
         """Mark a topic as created automatically, for the report of a failed test."""
 
 
-async def ask_hub(
+async def ask_hub[**P, T](
     call_hub: Call, method: HubMethod[P, T], /, *unused: P.args, **arguments: P.kwargs
 ) -> T:
     """Call a method of `HubCalls`, locally or remotely. Raises ControlError."""

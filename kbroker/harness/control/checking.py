@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from kbroker.harness.check.findings import CheckFinding
 
     from .hub import Hub
-    from .node import Method, Node, P, T
+    from .node import Method, Node
 
 BUSY_S: Final = 0.01  # between two rounds, while there are events
 IDLE_S: Final = 0.05
@@ -218,7 +218,7 @@ class Checking:
                 left.append(question)
         return findings, left
 
-    async def _ask_all(
+    async def _ask_all[**P, T](
         self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs
     ) -> dict[int, T]:
         """Call `method` on all nodes, and return the results of those that respond, by node id."""

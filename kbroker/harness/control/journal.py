@@ -260,10 +260,10 @@ def _keep_produce(
             return None
         if not topic.name:
             names[topic.topic_id] = topic_name(topic.topic_id)
-        sizes = []
-        for each in topic.partition_data:  # in Python 3.11, a comprehension costs a call
-            records = each.records
-            sizes.append((each.index, None if records is None else len(records)))
+        sizes = [
+            (each.index, None if each.records is None else len(each.records))
+            for each in topic.partition_data
+        ]
         topics.append((topic.name, topic.topic_id, sizes))
     size_bytes = items * UNCONVERTED_ITEM_BYTES + len(request.transactional_id or "")
     return (request.transactional_id, request.acks, request.timeout_ms, topics), size_bytes

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Concatenate, Final, ParamSpec, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Concatenate, Final
 
 import trio
 
@@ -16,9 +16,7 @@ if TYPE_CHECKING:
 
     from .link import Call
 
-    P = ParamSpec("P")
-    T = TypeVar("T")
-    Method: TypeAlias = Callable[Concatenate[Calls, P], Awaitable[T]]
+    type Method[**P, T] = Callable[Concatenate[Calls, P], Awaitable[T]]
 
 CALL_TIMEOUT_S: Final = 60.0
 
@@ -39,7 +37,9 @@ class Node:
     metadata_dir: str = ""
     keys: dict[str, str] = field(default_factory=dict)
 
-    async def ask(self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs) -> T:
+    async def ask[**P, T](
+        self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs
+    ) -> T:
         """Call a method of `Calls` on this node, locally or remotely. Raises ControlError."""
         assert not unused, "the parameters of Calls are keyword-only"
         name = method.__name__
@@ -51,7 +51,7 @@ class Node:
         raise ControlError(f"Node {self.id} has not finished {name} in {CALL_TIMEOUT_S:g} s.")
 
 
-async def ask_all(
+async def ask_all[**P, T](
     nodes: Iterable[Node], method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs
 ) -> dict[int, T]:
     """Make the same call on several nodes at once, and return the results by node id."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from copy import copy
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.client.cluster import TRANSACTION_COORDINATOR
 from kbroker.wire.codes import ResourceType
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     # Finds the name of a topic by its id.
     TopicName = Callable[[bytes], str | None]
 
-StructT = TypeVar("StructT", bound=Struct)
 
 # The kind of thing that each list field holds. "" only leads to other lists.
 _LISTS: Final = {
@@ -89,7 +88,9 @@ def targets_of(request: Struct, topic_name: TopicName) -> list[Target]:
     return found
 
 
-def select(request: StructT, wanted: Container[Target], topic_name: TopicName) -> StructT:
+def select[StructT: Struct](
+    request: StructT, wanted: Container[Target], topic_name: TopicName
+) -> StructT:
     """Return a copy of the request reduced to the `wanted` targets. At least one must match."""
     selected: StructT | None = _select(request, _root(request), wanted, topic_name)
     assert selected is not None, "no part of the request is wanted"

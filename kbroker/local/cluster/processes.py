@@ -96,7 +96,7 @@ class NodeProcess:
             with open(self.files.pid, encoding="ascii") as file:
                 pid = int(file.read())
             return pid if pid == owner_of(self.files.data) else None
-        except (OSError, ValueError, UserError):
+        except OSError, ValueError, UserError:
             return None
 
 

@@ -50,7 +50,7 @@ async def is_served_by(node: NodeProcess) -> bool:
     try:
         connect = connect_with(node.files.command_config)
         await (await _open(address, connect)).close()
-    except (ClientError, UserError):  # UserError if the login's files were removed
+    except ClientError, UserError:  # UserError if the login's files were removed
         return False
     return True
 

@@ -122,7 +122,7 @@ def _read(path: str) -> Secrets:
                 found.passwords[user].isalnum() for user in USERS
             ):
                 return found
-        except (ValueError, TypeError, KeyError, AttributeError):
+        except ValueError, TypeError, KeyError, AttributeError:
             pass  # reported below, without the content
     raise UserError(f"{path} is damaged. Delete its directory to get new secrets.")
 

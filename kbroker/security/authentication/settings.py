@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
     from kbroker.common.releases.behaviour import Behaviour
     from kbroker.config import BrokerConfig
-    from kbroker.config.definition.key import Key, T
+    from kbroker.config.definition.key import Key
+    from kbroker.config.definition.values import Value
 
 FILE_BYTES_MAX: Final = 4 << 20
 _PYOPENSSL_MIN: Final = (26, 5)  # as in pyproject.toml
@@ -63,7 +64,7 @@ class SecuritySettings:
         """Return a view that sees only the keys with the longest prefix."""
         return SecuritySettings(self._texts, self._prefixes[:1], self.behaviour, self._names_read)
 
-    def __getitem__(self, key: Key[T]) -> T:
+    def __getitem__[T: Value](self, key: Key[T]) -> T:
         """Return the key's value. Raises ConfigError if its text is invalid."""
         self._names_read.add(name := self.name(key))
         text = self._texts.get(name)

@@ -5,16 +5,13 @@ from __future__ import annotations
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
-from typing import Final, Generic, TypeVar
-
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
+from typing import Final
 
 # Kept at any size. Otherwise each record would parse the schemas of its key and its value again.
 ENTRIES_MIN: Final = 2
 
 
-class SizedCache(Generic[K, V]):
+class SizedCache[K: Hashable, V]:
     """Drops the values that were used longest ago. Threads may share it."""
 
     def __init__(self, compute: Callable[[K], tuple[V, int]], bytes_max: int) -> None:

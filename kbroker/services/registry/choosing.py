@@ -393,5 +393,5 @@ def _is_within(narrow: object, wide: object) -> bool:
     if isinstance(narrow, dict) and isinstance(wide, dict):
         return all(name in wide and _is_within(each, wide[name]) for name, each in narrow.items())
     if isinstance(narrow, list) and isinstance(wide, list):
-        return len(narrow) == len(wide) and all(map(_is_within, narrow, wide))
+        return len(narrow) == len(wide) and all(map(_is_within, narrow, wide, strict=True))
     return narrow == wide or (narrow != narrow and wide != wide)  # NaN

@@ -11,7 +11,7 @@ from __future__ import annotations
 import logging
 import secrets
 from contextlib import asynccontextmanager, suppress
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -40,7 +40,6 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
     from kbroker.harness.control.hub import Hub
 
-T = TypeVar("T")
 
 TOPIC_CONFIGS: Final = {"cleanup.policy": "compact", "max.message.bytes": str(8 << 20)}
 REPLICAS_MAX: Final = 3
@@ -69,7 +68,7 @@ class Store:
         self._topic_id: bytes | None = None  # as `_watch` last saw it
         self._write_lock = trio.Lock()
 
-    async def read(self, look: Callable[[State], T]) -> T:
+    async def read[T](self, look: Callable[[State], T]) -> T:
         """Call `look`. This needs no broker once the topic is loaded. Raises RegistryError."""
         await self._watch()
         if self._loaded_at != self._hub.resets:
@@ -98,7 +97,7 @@ class Store:
             return state
         return None
 
-    async def change(self, decide: Callable[[State], tuple[T, list[Record]]]) -> T:
+    async def change[T](self, decide: Callable[[State], tuple[T, list[Record]]]) -> T:
         """Call `decide`, and store the records that it returns. Raises RegistryError."""
         async with self._write_lock:
             await self._watch()
@@ -116,7 +115,7 @@ class Store:
                         return result
         raise RegistryError(Code.STORE_FAILED, f"Another program keeps writing to {SCHEMAS_TOPIC}.")
 
-    async def _call(self, function: Callable[[State], T]) -> T:
+    async def _call[T](self, function: Callable[[State], T]) -> T:
         async with self._state_lock:
             with within(Budget()):  # the thread inherits it
                 return await trio.to_thread.run_sync(function, self._replay.state)

@@ -187,7 +187,7 @@ class _Connection(TCPServer):
         try:
             async with self.send_lock:
                 await self.stream.send_all(chunk)
-        except (trio.BrokenResourceError, trio.ClosedResourceError, trio.BusyResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError, trio.BusyResourceError:
             await self.protocol_send(Closed())  # a busy stream is being closed
         except trio.Cancelled:
             protocol = self.protocol.protocol

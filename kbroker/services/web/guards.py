@@ -162,7 +162,7 @@ class Guarded:
                         chunks.append(chunk)
                         kept += len(chunk)
                         self._free_bytes -= len(chunk)
-        except (trio.TooSlowError, ClientDisconnect):
+        except trio.TooSlowError, ClientDisconnect:
             return error_response(HTTPStatus.REQUEST_TIMEOUT, "The body is incomplete.")
         if size > bytes_max:
             sentence = f"The body is larger than {bytes_max} bytes."

@@ -109,7 +109,7 @@ def show_command(words: Sequence[str]) -> None:
             # The program name may contain anything, and ends at the last parenthesis.
             fields = file.read().rpartition(b")")[2].split()
         begin, arguments_end, environment, end = map(int, fields[_ARGUMENTS])
-    except (ImportError, OSError, ValueError):  # no ctypes, no /proc, or QEMU's shorter file
+    except ImportError, OSError, ValueError:  # no ctypes, no /proc, or QEMU's shorter file
         return
     if not 0 < begin < arguments_end == environment < end:
         return  # the kernel hides the addresses

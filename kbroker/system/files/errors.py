@@ -5,12 +5,11 @@ from __future__ import annotations
 import errno
 import time
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-T = TypeVar("T")
 
 # The ways in which a file system, such as a network share, says that it lacks a call.
 UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS, errno.ENOTTY, errno.EINVAL)
@@ -30,7 +29,7 @@ def is_held(error: Exception) -> bool:
     return getattr(error, "winerror", None) in _HELD
 
 
-def outwait(
+def outwait[T](
     call: Callable[[], T],
     is_passing: Callable[[Exception], bool],
     sleep: Callable[[float], object] = time.sleep,

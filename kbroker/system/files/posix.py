@@ -173,7 +173,7 @@ def lock_for_descriptor(fd: int) -> bool:
             fcntl.fcntl(fd, fcntl.F_OFD_SETLK, _whole_file())
         else:
             fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except (BlockingIOError, PermissionError):
+    except BlockingIOError, PermissionError:
         return False
     return True
 
@@ -186,7 +186,7 @@ def lock_for_process(fd: int) -> bool:
     """
     try:
         fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except (BlockingIOError, PermissionError):
+    except BlockingIOError, PermissionError:
         return False
     return True
 

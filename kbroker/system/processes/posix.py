@@ -75,7 +75,7 @@ class Parent:
         try:
             if session not in (os.getpid(), os.getsid(self._pid)):
                 self._pid = None
-        except (PermissionError, ProcessLookupError):  # `has_ended` can still compare the ids
+        except PermissionError, ProcessLookupError:  # `has_ended` can still compare the ids
             pass
 
     def has_ended(self) -> bool:

@@ -72,7 +72,7 @@ def send_signal(pid: int, number: signal.Signals) -> None:
             else:
                 assert number == signal.SIGTERM
                 _request_stop(process)
-        except (pywintypes.error, psutil.AccessDenied, OSError):
+        except pywintypes.error, psutil.AccessDenied, OSError:
             # A process in the middle of its exit gives the same errors as one that refuses.
             with suppress(psutil.TimeoutExpired):
                 process.wait(_EXIT_S)
@@ -188,7 +188,7 @@ def _is_launcher(process: psutil.Process) -> bool:
         if os.path.basename(path).lower() in ("kbroker.exe", "py.exe"):
             return True
         return _is_behind_launcher() and os.path.samefile(path, sys.executable)
-    except (psutil.AccessDenied, OSError):  # a launcher runs with our own rights
+    except psutil.AccessDenied, OSError:  # a launcher runs with our own rights
         return False
 
 

@@ -33,7 +33,7 @@ class Observer:
                 process = psutil.Process(pid)
                 memory, files = process.memory_info(), process.open_files()
                 tcp, unix = process.net_connections("tcp"), process.net_connections("unix")
-            except (psutil.Error, OSError, RuntimeError):  # it has just ended, or is another user's
+            except psutil.Error, OSError, RuntimeError:  # it has just ended, or is another user's
                 continue
             sample.memory_bytes += memory.rss
             sample.files |= {each.path for each in files}

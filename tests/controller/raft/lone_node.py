@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from kbroker.controller.raft.effects import Answered, Asked, Effects, Event, Tick, Unanswered
 from kbroker.controller.raft.log import EpochLog
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from kbroker.controller.raft.roles import ElectionState
     from kbroker.controller.raft.voters import Endpoints, VoterSet
 
-R = TypeVar("R")
 
 ONE, TWO, THREE, FOUR = (ReplicaKey(i) for i in (1, 2, 3, 4))
 LONG_MS = 10_000
@@ -103,7 +102,7 @@ class LoneNode:
         (answer,) = [each for each in effects.answer if each.to == "sender"]
         return answer.message
 
-    def sent(self, kind: type[R], to: int) -> R:
+    def sent[R](self, kind: type[R], to: int) -> R:
         """Return the latest request of this type to the node `to`."""
         message = self.asked[kind, to].message
         assert isinstance(message, kind)

@@ -1,5 +1,7 @@
 """Assigns replicas to log directories, as a broker does."""
 
+from typing import TYPE_CHECKING
+
 from kbroker.controller.state.directories import decide_assign_replicas_to_dirs
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.assign_replicas_to_dirs import (
@@ -8,7 +10,9 @@ from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequestPartitionData,
     AssignReplicasToDirsRequestTopicData,
 )
-from tests.controller.parts import Cluster
+
+if TYPE_CHECKING:
+    from tests.controller.parts import Cluster
 
 
 def assign(

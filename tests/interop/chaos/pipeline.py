@@ -152,7 +152,7 @@ class KafkaPython:
                 producer.send_offsets_to_transaction(offsets, group)
                 producer.commit_transaction()
                 offsets = {}
-            except (CommitFailedError, IllegalGenerationError, UnknownMemberIdError):
+            except CommitFailedError, IllegalGenerationError, UnknownMemberIdError:
                 producer.abort_transaction()
                 # kafka-python keeps refused offsets, and commits them with the next transaction
                 # unless that has others for the same partitions. Their records would be skipped.

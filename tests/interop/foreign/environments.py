@@ -66,7 +66,7 @@ def go() -> str:
     """Return the path of `go`. Raises EnvironmentMissing if there is none."""
     found = shutil.which("go")
     if found is None:
-        raise EnvironmentMissing("needs Go 1.26 or newer, which is not on the path")
+        raise EnvironmentMissing("needs Go 1.27 or newer, which is not on the path")
     return found
 
 

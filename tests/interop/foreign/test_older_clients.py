@@ -36,7 +36,7 @@ class Release:
     arguments: tuple[str, ...] = ()
     created: Any = "created"
     shown: Any = None  # by its admin client, at last
-    quick: bool = True  # and on a Python that kbroker runs on too
+    quick: bool = True
 
 
 RELEASES = (

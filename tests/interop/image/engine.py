@@ -6,7 +6,6 @@ and all its processes end with it. All of this needs root.
 
 from __future__ import annotations
 
-import ctypes
 import faulthandler
 import fcntl
 import os
@@ -25,12 +24,11 @@ from tests.interop.foreign.environments import EnvironmentMissing
 PACKAGING = Path(__file__).parents[3] / "packaging" / "image"
 CACHE = Path("~/.cache/kbroker/image").expanduser()
 IMAGE = "localhost/kbroker:latest"
-BASE = "localhost/kbroker-base:bookworm"
+BASE = "localhost/kbroker-base:forky"
 # Some modules of Testcontainers choose their script by the tag, as if it were Confluent's version.
 TAGS = ("0.9.0", "7.9.0", "8.0.0")
 TIMEOUT_S = 180
 
-_CLONE_NEWNET = 0x40000000
 _CONTAINERS_CONF = """
 [containers]
 default_ulimits = []
@@ -107,11 +105,11 @@ class Engine:
     def network(self):
         """Move this thread, and what it starts, to where the containers' ports are mapped."""
         with open("/proc/thread-self/ns/net") as old, open(f"/proc/{self._pid}/ns/net") as new:
-            _enter(new)
+            os.setns(new, os.CLONE_NEWNET)
             try:
                 yield
             finally:
-                _enter(old)
+                os.setns(old, os.CLONE_NEWNET)
 
     def check_health(self, container):
         """Run a container's health check once. Return its status, or None if it has none."""
@@ -182,9 +180,3 @@ def _configure(folder, images=None):
     for variable, text in files.items():
         (folder / variable.lower()).write_text(text.format(folder=folder, stores=stores))
     return {variable: str(folder / variable.lower()) for variable in files}
-
-
-def _enter(namespace):
-    # os.setns needs Python 3.12.
-    if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), _CLONE_NEWNET):
-        raise OSError(ctypes.get_errno(), "cannot enter the network namespace")

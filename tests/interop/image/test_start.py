@@ -28,7 +28,7 @@ FAKE_ENGINE = """#!/bin/sh
 echo "$*" >> "$0.calls"
 case $1 in
 --version) echo "$(basename "$0") version 1" ;;
-image) [ "$3" = localhost/kbroker-base:bookworm ] ;;
+image) [ "$3" = localhost/kbroker-base:forky ] ;;
 pull) exit "$PULL_STATUS" ;;
 esac
 """
@@ -210,8 +210,8 @@ def build(tmp_path, engine, *words, pull_status=0):
 @pytest.mark.parametrize(
     ("words", "pull_status", "base"),
     [
-        ([], 0, "python:3.13-slim"),
-        ([], 1, "localhost/kbroker-base:bookworm"),
+        ([], 0, "python:3.14-slim"),
+        ([], 1, "localhost/kbroker-base:forky"),
         (["--base", "mine"], 0, "mine"),
     ],
 )

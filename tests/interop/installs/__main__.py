@@ -17,7 +17,7 @@ import tomllib
 import zipfile
 from pathlib import Path
 
-from .pythons import CACHE, newest_python, oldest_python
+from .pythons import CACHE, NEWEST, OLDEST, find_or_install
 from .wheels import check_wheels
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -31,11 +31,6 @@ SOURCES = (
 EVERY_COMMAND = (
     "tests/kbroker/cli/test_standard_streams.py::test_every_command_exits_with_the_expected_status_and_no_traceback",
     "tests/kbroker/cli/test_standard_streams.py::test_every_control_command_works",
-)
-# The first releases of Python 3.11 have bugs in possessive quantifiers, which these rely on.
-PATTERN_TESTS = (
-    "tests/kbroker/services/registry/test_protobuf.py",
-    "tests/kbroker/services/web/test_console_filters.py",
 )
 SYSTEM_TESTS = (
     *("tests/kbroker/broker/server", "tests/kbroker/drills/links/test_relay_faults.py"),
@@ -64,8 +59,8 @@ CHECKS = (
 CLIENT_CHECKS = (
     *("clients", "behaviour.compaction", "behaviour.consumer_groups", "behaviour.share_groups"),
 )
-# The first that runs on Python 3.11, with its oldest pluggy; and those of Debian 12.
-OLD_PYTESTS = (("pytest==6.2.5", "pluggy==0.13.1"), ("pytest==7.2.1", "pluggy==1.0.0"))
+# The first that runs on Python 3.14, with an early pluggy.
+OLD_PYTEST = ("pytest==7.3.2", "pluggy==0.13.1")
 SCANNER = "compiled_scanner.*"
 NO_COMPILER = {"CC": "/no/compiler"}
 TIMEOUT_S = 900
@@ -229,7 +224,7 @@ def main(work: Path, *, is_only_wheel: bool) -> None:
     shutil.unpack_archive(archive, unzipped)
 
     _begin("a wheel, on the newest Python")
-    newest = Install(newest_python(), work / "newest", project)
+    newest = Install(find_or_install(NEWEST), work / "newest", project)
     newest.pip("wheel", "--no-deps", "-w", work, clone)
     (wheel,) = work.glob("*.whl")
     newest.pip_install("--only-binary=:all:", wheel)  # no dependency may need a compiler
@@ -255,17 +250,15 @@ def main(work: Path, *, is_only_wheel: bool) -> None:
     newest.pytest("user_tests.py::test_the_fixture_serves_stock_clients", system="posix")
 
     _begin("a zip without links, on the oldest Python")
-    oldest = Install(oldest_python(), work / "oldest", project)
+    oldest = Install(find_or_install(OLDEST), work / "oldest", project)
     oldest.add_test_libraries(archive)
     oldest.pip_install(archive)
     oldest.check_files(clone)
     oldest.check_scanner()
     oldest.pytest("user_tests.py", *EVERY_COMMAND)
-    oldest.pytest("-m", "not slow", *PATTERN_TESTS)
 
-    _begin("old releases of pytest")
-    for pins in OLD_PYTESTS:
-        oldest.check_old_pytest(*pins)
+    _begin("an old release of pytest")
+    oldest.check_old_pytest(*OLD_PYTEST)
 
     _begin("the compatibility suite with its lowest versions")
     oldest.check_lowest_versions(work / "lowest")

@@ -1,4 +1,4 @@
-"""Tests that use each hook of the plugin. They run with old releases of pytest."""
+"""Tests that use each hook of the plugin. They run with an old release of pytest."""
 
 import pytest
 

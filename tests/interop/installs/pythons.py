@@ -2,34 +2,23 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import subprocess
 from pathlib import Path
 
-NEWEST = "3.15"
+OLDEST, NEWEST = "3.14", "3.15"
 CACHE = Path.home() / ".cache" / "kbroker"
 
 
-def oldest_python() -> Path:
-    """Return a Python 3.11.0 to 3.11.3, whose `except*` differs from later ones, or exit."""
-    pyenv = Path(os.environ.get("PYENV_ROOT") or Path.home() / ".pyenv")
-    system = (Path("/usr/bin/python3"), Path("/usr/bin/python3.11"))
-    for python in (*system, *sorted(pyenv.glob("versions/3.11.[0-3]/bin/python"))):
-        if _version(python) in {f"3.11.{patch}" for patch in range(4)}:
-            return python
-    return from_conda("3.11.3")
-
-
-def newest_python() -> Path:
-    """Return the newest Python from PATH or the cache, installing it if needed, or exit."""
-    python = shutil.which(f"python{NEWEST}")
-    if python and _version(Path(python)).startswith(f"{NEWEST}."):
+def find_or_install(version: str) -> Path:
+    """Return this Python from PATH or the cache, installing it if needed, or exit."""
+    python = shutil.which(f"python{version}")
+    if python and _version(Path(python)).startswith(f"{version}."):
         return Path(python)
-    return from_conda(NEWEST)
+    return _from_conda(version)
 
 
-def from_conda(version: str) -> Path:
+def _from_conda(version: str) -> Path:
     """Return conda-forge's Python from the cache, installing it if needed, or exit."""
     prefix = CACHE / f"python{version}"
     cached = prefix / "bin" / "python"

@@ -8,7 +8,7 @@ import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
-from .pythons import NEWEST
+from .pythons import NEWEST, OLDEST
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -25,7 +25,7 @@ PLATFORMS = {
     "x86_64-unknown-linux-musl": (EXTRAS[:3], ("lz4", "google-re2")),
     "aarch64-unknown-linux-musl": (EXTRAS[:3], ("lz4", "google-re2")),
 }
-OLDEST_MACOS = {"3.11": "13.0", "3.14": "13.0", NEWEST: "15.0"}  # by Python, for google-re2
+OLDEST_MACOS = {OLDEST: "13.0", NEWEST: "15.0"}  # by Python, for google-re2
 TIMEOUT_S = 300
 
 

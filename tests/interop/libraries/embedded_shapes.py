@@ -6,7 +6,7 @@ set, and Spring Boot 4 one with KRaft. A shape names the releases on which Sprin
 
 from typing import NamedTuple
 
-BOOT_3, BOOT_4 = "3.5.16", "4.2.0"
+BOOT_3, BOOT_4 = "3.5.16", "4.2.1"
 
 
 class Shape(NamedTuple):

@@ -22,12 +22,12 @@ ANNOTATIONS = {
 }
 BOOT = """<parent><groupId>org.springframework.boot</groupId>
 <artifactId>spring-boot-starter-parent</artifactId><version>{}</version><relativePath/></parent>"""
-QUARKUS = """<properties><maven.compiler.release>17</maven.compiler.release></properties>
+QUARKUS = """<properties><maven.compiler.release>25</maven.compiler.release></properties>
 <dependencyManagement><dependencies><dependency><groupId>io.quarkus.platform</groupId>
 <artifactId>quarkus-bom</artifactId><version>3.38.1</version><type>pom</type><scope>import</scope>
 </dependency></dependencies></dependencyManagement><build><plugins>
-<plugin><artifactId>maven-compiler-plugin</artifactId><version>3.14.1</version></plugin>
-<plugin><artifactId>maven-surefire-plugin</artifactId><version>3.5.4</version></plugin>
+<plugin><artifactId>maven-compiler-plugin</artifactId><version>3.16.0</version></plugin>
+<plugin><artifactId>maven-surefire-plugin</artifactId><version>3.7.0</version></plugin>
 </plugins></build>"""
 IN_A_CONTEXT = """
 @org.springframework.boot.test.context.SpringBootTest(
@@ -126,7 +126,7 @@ def write_project(folder, head, dependencies, files):
     parts += [each.split(":") for each in dependencies]
     tags = ("groupId", "artifactId", "version")
     listed = "".join(
-        f"<dependency>{''.join(map('<{0}>{1}</{0}>'.format, tags, each))}</dependency>"
+        f"<dependency>{''.join(map('<{0}>{1}</{0}>'.format, tags, each, strict=True))}</dependency>"
         for each in parts
     )
     pom = (

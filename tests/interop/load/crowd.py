@@ -83,7 +83,7 @@ class Member:
         while True:
             try:
                 await role(self, stream)
-            except (trio.BrokenResourceError, trio.ClosedResourceError, ConnectionClosed):
+            except trio.BrokenResourceError, trio.ClosedResourceError, ConnectionClosed:
                 self.tally.closed += 1
             await trio.aclose_forcefully(stream)
             await trio.sleep(AGAIN_S)

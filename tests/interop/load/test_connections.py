@@ -48,7 +48,7 @@ def is_served(visitor: socket.socket, patience_s: float = PATIENCE_S) -> bool:
         visitor.sendall(sized(API_VERSIONS_V0))
         size = visitor.recv(4, socket.MSG_WAITALL)
         return bool(size) and bool(visitor.recv(int.from_bytes(size, "big"), socket.MSG_WAITALL))
-    except (TimeoutError, ConnectionError):
+    except TimeoutError, ConnectionError:
         return False
 
 

@@ -29,9 +29,7 @@ STAY_S = 4.0
 SHORT_TOPIC_PREFIX = "short-lived-"
 
 Done = Counter[str]
-Worker = Generator[
-    None, None, None
-]  # yields between pieces of work, each some hundred milliseconds at most
+Worker = Generator[None]  # yields between pieces of work, each some hundred milliseconds at most
 
 
 def produce(done: Done, bootstrap: str, topic: str, partitions: str) -> Worker:

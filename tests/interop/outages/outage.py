@@ -6,10 +6,10 @@ before the state ends, and catches up afterwards.
 
 import itertools
 import time
-from collections.abc import Collection
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from functools import partial
+from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.runtime.finder import partition_for
 from kbroker.client.admin import groups, topics
@@ -26,6 +26,9 @@ from tests.interop.replication import cluster_admin
 
 from .states import PROBE, commit_all
 from .workers import COMMITTED, STARTING, STORED, WORKING, workers_of
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
 
 FEED_INTERVAL_S = 5
 # An error counts only this soon after the state began, because the clients' timeouts of 60 s expire

@@ -17,7 +17,6 @@ from pathlib import Path
 from tests.interop.foreign import environments
 
 HERE = Path(__file__).parent
-PLATFORMATIC_NODE_MIN = (22, 22)
 AT_LEAST_ONCE = {"ordered": True}
 EXACTLY_ONCE = {"ordered": True, "expect": "exactly-once"}
 
@@ -42,19 +41,15 @@ def confluent_command():
         _install_packages(sources, folder)
         # By default, the package downloads a binary, or else the sources of OpenSSL and others.
         variables = {"CKJS_LINKING": "dynamic", "npm_config_build_from_source": "true"}
-        variables["npm_config_nodedir"] = _node_prints(
-            "node", "path.resolve(process.execPath, '../..')"
-        )
+        variables["npm_config_nodedir"] = _node_prints("path.resolve(process.execPath, '../..')")
         subprocess.run(["npm", "rebuild"], cwd=folder, env=os.environ | variables, check=True)
 
-    return [
-        "node",
-        _js_program(f"confluent-{_node_version('node')[0]}", "confluent/billing.js", build),
-    ]
+    major = _node_prints("process.versions.node").partition(".")[0]
+    return ["node", _js_program(f"confluent-{major}", "confluent/billing.js", build)]
 
 
 def platformatic_command(name):
-    return [_new_node(), _js_program("platformatic", f"platformatic/{name}.mjs", _install_packages)]
+    return ["node", _js_program("platformatic", f"platformatic/{name}.mjs", _install_packages)]
 
 
 @contextmanager
@@ -77,26 +72,8 @@ def _install_packages(manifests, folder):
     )
 
 
-def _new_node():
-    """Return a Node.js for @platformatic/kafka: that on the path, or else one from conda-forge."""
-    if _node_version("node") >= PLATFORMATIC_NODE_MIN:
-        return "node"
-    if shutil.which("micromamba") is None:
-        raise environments.EnvironmentMissing("needs Node.js 22.22 or newer, or micromamba")
-
-    def install(_, folder):
-        create = ["micromamba", "create", "-qy", "-p", folder / "env", "-c", "conda-forge"]
-        subprocess.run([*create, "nodejs=24"], check=True)
-
-    return environments.built("node-24", [], install) / "env/bin/node"
-
-
-def _node_version(node):
-    return tuple(map(int, _node_prints(node, "process.versions.node").split(".")))
-
-
-def _node_prints(node, expression):
-    return subprocess.check_output([node, "--print", expression], text=True).strip()
+def _node_prints(expression):
+    return subprocess.check_output(["node", "--print", expression], text=True).strip()
 
 
 _sarama = partial(_program, partial(go_command, "sarama"), EXACTLY_ONCE)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from tests.interop.hosts import Host
     from tests.interop.quorum.nodes import Node
 
-    T = TypeVar("T")
 
 COPIES: Final = 3
 SETTINGS: Final = {
@@ -64,7 +63,7 @@ def bootstrap(cluster: Sequence[Node]) -> str:
     return ",".join(node.bootstrap for node in cluster)
 
 
-def ask(cluster: Sequence[Node], what: Callable[[Cluster], Awaitable[T]]) -> T:
+def ask[T](cluster: Sequence[Node], what: Callable[[Cluster], Awaitable[T]]) -> T:
     """Run `what` with a client of the running nodes, and return its result. Raises ClientError."""
 
     async def run() -> T:

@@ -19,8 +19,9 @@ from tests.interop.foreign import environments
 
 CACHE = Path("~/.cache/kbroker/windows").expanduser()
 REPOSITORY = Path(__file__).parents[3]
-PYTHON = "3.12"
-POWERSHELL, NODE, JAVA = "powershell", "nodejs=22", "openjdk=17"
+PYTHON = "3.14"
+JAVA_RELEASE = "24"
+POWERSHELL, NODE, JAVA = "powershell", "nodejs=22", f"openjdk={JAVA_RELEASE}"
 # The Wine 8 of Debian 12 cannot load cramjam, which python-snappy needs. This one has Wine 10.
 DEBIAN = "trixie"
 # Trio looks for layered socket providers with SIO_BSP_HANDLE_SELECT, which Wine lacks.
@@ -120,11 +121,12 @@ def examples():
         sources = [*(packaging / "java/src/main/java/io/kbroker").glob("*.java")]
         sources += (packaging / "java/src/main/java/io/kbroker/junit").glob("*.java")
         sources += (docs / "junit/src").rglob("*.java")
-        _run("javac", "-cp", f"{java_libs()}/*", "-d", folder / "junit/classes", *sources)
+        javac = ["javac", "--release", JAVA_RELEASE, "-cp", f"{java_libs()}/*"]
+        _run(*javac, "-d", folder / "junit/classes", *sources)
 
     places = [docs / "go", docs / "junit/src", packaging / "go", packaging / "java/src/main"]
     files = sorted(each for place in places for each in place.rglob("*") if each.is_file())
-    return once("examples", make, [each.read_bytes() for each in files])
+    return once("examples", make, JAVA_RELEASE, [each.read_bytes() for each in files])
 
 
 def java_libs():

@@ -1,11 +1,14 @@
 """Starts and stops a broker on a real directory."""
 
-from pathlib import Path
+from typing import TYPE_CHECKING
 
 from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.config import BrokerConfig
 from kbroker.config.parsers.topic_spec import TopicSpec
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 LISTENER = "PLAINTEXT://127.0.0.1:0"
 

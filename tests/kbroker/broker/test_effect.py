@@ -17,7 +17,8 @@ from kbroker.compat.kit import request_for
 from kbroker.compat.kit.frames import request_frame, sized
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.broker_values import BROKER_KEYS
-from kbroker.config.definition.key import READ_ONLY, Key, T
+from kbroker.config.definition.key import READ_ONLY, Key
+from kbroker.config.definition.values import Value
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.config.topic import TOPIC_KEYS
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
@@ -568,7 +569,7 @@ class WatchedConfig(BrokerConfig):
         self._read = set()
         return self._read
 
-    def resolve(self, key: Key[T]) -> T:
+    def resolve[T: Value](self, key: Key[T]) -> T:
         if self._read is not None:
             self._read.add(key.name)
         return super().resolve(key)

@@ -1,10 +1,12 @@
 """The report of `kbroker cluster status` on a simulated cluster."""
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from kbroker.cli.cluster.status import look
 from kbroker.cli.shared.streams.output import table_lines
-from kbroker.client.cluster import Cluster
+
+if TYPE_CHECKING:
+    from kbroker.client.cluster import Cluster
 
 
 async def status(client: Cluster) -> tuple[dict[str, Any], str]:

@@ -205,7 +205,7 @@ def first_port():
                     taken = held.enter_context(socket.socket())
                     taken.bind(("127.0.0.1", first + step))  # fails if another test reserved it
                     taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            except (OSError, OverflowError):
+            except OSError, OverflowError:
                 continue
             if sys.platform != "linux":
                 held.close()

@@ -39,7 +39,7 @@ def is_like_duration(action):
 def takes_units(action):
     try:
         found = {(action.type or str)(each) for each in TWO_WEEKS}
-    except (ValueError, argparse.ArgumentTypeError):
+    except ValueError, argparse.ArgumentTypeError:
         return False
     return found in ({1_209_600}, {1_209_600_000})
 

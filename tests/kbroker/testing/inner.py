@@ -89,7 +89,7 @@ def _is_spare(pid: int) -> bool:
 
     try:
         return os.path.samefile(psutil.Process(pid).cwd(), os.path.dirname(sys.executable))
-    except (psutil.Error, OSError):  # it is starting or ending
+    except psutil.Error, OSError:  # it is starting or ending
         return True
 
 

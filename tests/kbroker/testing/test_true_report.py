@@ -149,7 +149,7 @@ class World:
             elif found := re.match(READER, line):
                 got = self.fetched[found[1]] & values
                 told, true = (int(found[3]), int(found[4] or 0)), (len(got), len(got - own))
-                assert all(map(int.__le__, told, true)) if found[2] else told == true
+                assert all(map(int.__le__, told, true, strict=True)) if found[2] else told == true
                 readers.add(found[1])
             elif found := re.fullmatch(r"\w+-(\d) is deleted below offset (\d+)", line):
                 assert self.offset(topic, int(found[1]), -2) == int(found[2])

@@ -322,7 +322,7 @@ class Replicas(Observer):
         try:
             markers = [node.disk.seen(f"{each}/{CLEAN_STOP}") for each in node.log_dirs]
             epoch = min(json.loads(each)["brokerEpoch"] for each in markers)
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return False
         image = self._image
         broker = None if image is None else image.brokers.get(node.id)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from enum import Enum
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -55,7 +55,6 @@ if TYPE_CHECKING:
 
     from .common import Context
 
-T = TypeVar("T")
 
 SHORT_TIMEOUT_MS, LONG_TIMEOUT_MS = 1000, 30_000
 DAWDLE_S = (0.9, 2.0)  # about as long as the coordinator needs to notice a short timeout
@@ -270,7 +269,7 @@ class Transactor:
             self._producer = (answer.producer_id, answer.producer_epoch)
             self._sequences.clear()
 
-    async def _retried(
+    async def _retried[T](
         self,
         ask: Callable[[Caller], Awaitable[T]],
         code: Callable[[T], int],

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 import struct
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -38,7 +38,6 @@ if TYPE_CHECKING:
 
     from .network import MemoryStream
 
-T = TypeVar("T", bound="Message")
 DATA = "/data"
 
 
@@ -60,7 +59,9 @@ class Caller:
         self._answered_id = 0
         self._received = bytearray()
 
-    async def call(self, request: Message, response: type[T], version: int | None = None) -> T:
+    async def call[T: Message](
+        self, request: Message, response: type[T], version: int | None = None
+    ) -> T:
         """Send a request and return its response. Raises ConnectionEnded."""
         assert request.API_KEY is not None
         version = NEWEST_SERVED.get(request.API_KEY, 0) if version is None else version
@@ -73,7 +74,7 @@ class Caller:
             return version
         return min(version, node_versions(self._release)[api_key][1])
 
-    async def receive(self, api_key: int, response: type[T], version: int) -> T:
+    async def receive[T: Message](self, api_key: int, response: type[T], version: int) -> T:
         """Read the response to the oldest outstanding request. Raises ConnectionEnded."""
         version = self._served(api_key, version)
         (size,) = struct.unpack(">i", await self._read(4))

@@ -87,7 +87,7 @@ class Process:
             self.hooks = tuple(sys.get_asyncgen_hooks())
             # Ctrl-C must end the simulation, not the process that happens to be running.
             self._runner.ki_manager.close()
-        self._turns: Generator[float, list[tuple[int, int]], None] = _run.unrolled_run(
+        self._turns: Generator[float, list[tuple[int, int]]] = _run.unrolled_run(
             self._runner, self._run, (), host_uses_signal_set_wakeup_fd=True
         )
         self._plan_at(world.now_s)

@@ -295,7 +295,7 @@ class RecordStorm(Storm):
                 watchers.start_soon(replicas.watch)
                 await self._serve_clients(cluster, model, replicas, watchers)
                 watchers.cancel_scope.cancel()
-        except* (Violation, ClientError):
+        except* Violation, ClientError:
             replicas.look()
             if not (replicas.has_lost or any(x.rewinds for x in replicas.histories.values())):
                 raise

@@ -74,7 +74,7 @@ def first_six(disk: SimDisk, log: Log, goes_on: Callable[[int], bool]) -> Cleani
 
 def begun(
     *records: tuple[bytes, bytes],
-) -> Iterator[tuple[SimDisk, Log, Generator[Callable[[], object], None, None]]]:
+) -> Iterator[tuple[SimDisk, Log, Generator[Callable[[], object]]]]:
     """Yield (disk, log, remaining steps) for a compaction paused after 0, 1, 2, ... steps.
 
     Each is of a new log with these records.

@@ -353,7 +353,7 @@ def test_a_failed_disk_call_takes_the_log_offline_and_leaves_it_valid(number: in
                     error = world.rng.choice((errno.EIO, errno.ENOSPC))
                     world.disk.fail_next(operation, error, "/t-0/")
                 world.step()
-        except (DiskError, PowerLoss):
+        except DiskError, PowerLoss:
             pass
         if world.log.is_offline:
             batch = build_batch([NewRecord(world.now_ms, None, b"")])

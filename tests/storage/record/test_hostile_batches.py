@@ -139,7 +139,7 @@ def test_a_batch_decoded_at_once_has_the_same_records_or_is_refused_alike(batch:
     with suppress(StorageError):
         one_by_one = list(records(view))
     with suppress(StorageError):
-        at_once = list(map(Record, *columns_in(payload(view, header), header)))
+        at_once = list(map(Record, *columns_in(payload(view, header), header), strict=True))
     assert at_once == one_by_one
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.errors import refusal
@@ -28,12 +28,12 @@ if TYPE_CHECKING:
     from kbroker.turns.steps import Steps
     from kbroker.wire.messages.delete_groups import DeletableGroupResult
 
-    from .types import GroupType, RulesT
+    from .modern.rules import ModernRules
+    from .types import GroupType
 
     GroupPartition = CoordinatedPartition[GroupShard]
 
-T = TypeVar("T")
-Describe: TypeAlias = "Callable[[GroupShard, str, int], T]"  # with group id and committed end
+type Describe[T] = Callable[[GroupShard, str, int], T]  # with group id and committed end
 
 
 class GroupAdministration(Coordinator[GroupShard]):
@@ -51,7 +51,7 @@ class GroupAdministration(Coordinator[GroupShard]):
 
         return await self._describe_all(group_ids, describe, DescribedGroup, turns)
 
-    async def describe_modern(
+    async def describe_modern[RulesT: ModernRules[Any], T](
         self,
         group_type: GroupType[RulesT],
         group_ids: list[str],
@@ -78,7 +78,7 @@ class GroupAdministration(Coordinator[GroupShard]):
         named = [each for each in group_ids if each]
         return unnamed + await self._describe_all(named, describe_one, entry_class, turns)
 
-    async def _describe_all(
+    async def _describe_all[T](
         self,
         group_ids: list[str],
         describe: Describe[T],
@@ -100,7 +100,7 @@ class GroupAdministration(Coordinator[GroupShard]):
         described += [entry_class(group_id=id_, error_code=code) for id_, code in failed.items()]
         return described
 
-    def _describe_in(
+    def _describe_in[T](
         self, index: int, ids: list[str], describe: Describe[T], entry_class: Callable[..., T]
     ) -> Steps[list[T] | ErrorCode]:
         """Describe one partition's groups from committed state, each within one step."""
@@ -239,11 +239,11 @@ def _list_in(
     return listed
 
 
-def _failed(ids: list[str], error: ErrorCode, entry_class: Callable[..., T]) -> Steps[list[T]]:
+def _failed[T](ids: list[str], error: ErrorCode, entry_class: Callable[..., T]) -> Steps[list[T]]:
     return converted(ids, lambda group_id: entry_class(group_id=group_id, error_code=error))
 
 
-def _describe(
+def _describe[T](
     partition: GroupPartition, group_id: str, describe: Describe[T], entry_class: Callable[..., T]
 ) -> T:
     try:

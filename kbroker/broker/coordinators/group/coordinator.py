@@ -11,7 +11,7 @@ from __future__ import annotations
 import logging
 from functools import partial
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
@@ -71,7 +71,8 @@ if TYPE_CHECKING:
     from .classic.join_rules import Client
     from .classic.result import GroupResult
     from .deadlines import GroupEvent
-    from .types import GroupType, RulesT
+    from .modern.rules import ModernRules
+    from .types import GroupType
 
 # The most uncommitted records in a partition before offset commits are refused. While too few
 # replicas are in sync, clients keep retrying, and every attempt would be appended.
@@ -81,9 +82,6 @@ PROOF_RECORD: Final = OffsetRemoved("", "", 0)  # no topic has an empty name
 SESSION_POLL_S: Final = 0.1  # while a proof is not committed
 
 log = logging.getLogger("kbroker.groups")
-
-T = TypeVar("T")
-ParkedT = TypeVar("ParkedT", JoinGroupResponse, SyncGroupResponse)
 
 
 class GroupCoordinator(GroupAdministration):
@@ -174,7 +172,7 @@ class GroupCoordinator(GroupAdministration):
             return future.response or self._wait_parked(partition, future)
         return self._respond(partition, result, SyncGroupResponse)
 
-    def _respond(
+    def _respond[T](
         self, partition: GroupPartition, result: GroupResult[T], response_class: Callable[..., T]
     ) -> T | Coroutine[Any, Any, T]:
         """Respond to a request that is not parked. A consumer group waits for its records."""
@@ -186,13 +184,13 @@ class GroupCoordinator(GroupAdministration):
             partition, response, lambda code: response_class(error_code=code)
         )
 
-    async def _wait_parked(
+    async def _wait_parked[ParkedT: (JoinGroupResponse, SyncGroupResponse)](
         self, partition: GroupPartition, future: ResponseFuture[ParkedT]
     ) -> ParkedT:
         """Wait for a parked request's response. Only the old coordinator changes it."""
         return await future.wait()
 
-    def _when_settled(
+    def _when_settled[T](
         self, partition: GroupPartition, response: T, failed: Callable[[ErrorCode], T]
     ) -> T | Coroutine[Any, Any, T]:
         """Like `_when_committed`, for a response that Kafka's old coordinator sends at once."""
@@ -224,7 +222,7 @@ class GroupCoordinator(GroupAdministration):
             return LeaveGroupResponse(error_code=error)
         return self._when_settled(partition, result.response, leave_error)
 
-    def decide_modern(
+    def decide_modern[RulesT: ModernRules[Any], T](
         self,
         group_type: GroupType[RulesT],
         group_id: str,

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from .modern.groups import ModernGroups
     from .modern.rules import ModernRules
     from .records import ModernRecord
-    from .types import GroupType, RulesT
+    from .types import GroupType
 
 
 class ModernDispatch:
@@ -33,7 +33,7 @@ class ModernDispatch:
         self._modern = modern
         self._rules: dict[GroupType[Any], Any] = {}
 
-    def rules(self, group_type: GroupType[RulesT]) -> RulesT:
+    def rules[RulesT: ModernRules[Any]](self, group_type: GroupType[RulesT]) -> RulesT:
         """Return this shard's rules for a group type."""
         rules: RulesT | None = self._rules.get(group_type)
         if rules is None:

@@ -29,7 +29,6 @@ if TYPE_CHECKING:
 
     from .administration import GroupPartition
     from .classic.join_rules import Client
-    from .coordinator import ParkedT
 
 
 class OldGroupCoordinator(GroupCoordinator):
@@ -53,7 +52,7 @@ class OldGroupCoordinator(GroupCoordinator):
             return SyncGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS)
         return super().sync_group(request)
 
-    async def _wait_parked(
+    async def _wait_parked[ParkedT: (JoinGroupResponse, SyncGroupResponse)](
         self, partition: GroupPartition, future: ResponseFuture[ParkedT]
     ) -> ParkedT:
         response = await future.wait()

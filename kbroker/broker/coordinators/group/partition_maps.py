@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    TopicT = TypeVar("TopicT")
 
-
-def each_partition_once(
+def each_partition_once[TopicT](
     topics: Iterable[TopicT],
     partitions_of: Callable[[TopicT], list[Any]],
     index_of: Callable[[Any], int],

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.wire.message import ZERO_UUID
 
@@ -10,7 +10,6 @@ if TYPE_CHECKING:
     from kbroker.wire.message import Message
     from kbroker.wire.records.group_metadata_value import GroupMetadataValue
 
-ValueT = TypeVar("ValueT", bound="Message")
 
 WHOLE_GROUP: Final = ""  # the name of a modern record whose key has only the group id
 
@@ -62,7 +61,7 @@ class GroupRemoved(NamedTuple):
     group_id: str
 
 
-class RecordKind(Generic[ValueT]):
+class RecordKind[ValueT: Message]:
     """A type of record of a modern group. Its key has the group id and at most one more string."""
 
     __slots__ = ("key_class", "name_field", "record_type", "value_class")

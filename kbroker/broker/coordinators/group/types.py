@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cached_property
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
@@ -20,11 +20,9 @@ if TYPE_CHECKING:
     from .share.rules import ShareRules
     from .streams.rules import StreamsRules
 
-RulesT = TypeVar("RulesT", bound="ModernRules[Any]")
-
 
 @dataclass(frozen=True, eq=False)
-class GroupType(Generic[RulesT]):
+class GroupType[RulesT: ModernRules[Any]]:
     """One row of the table."""
 
     name: str  # of its package, and the TYPE_NAME of its groups

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import trio
 
@@ -11,7 +11,7 @@ from kbroker.wire.errors import ErrorCode
 
 from .driver import CoordinatorRuntime
 from .finder import CoordinatorFinder
-from .shard import ShardT
+from .shard import Shard
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable
@@ -24,10 +24,8 @@ if TYPE_CHECKING:
     from .partition import CoordinatedPartition, LeaderReplica
     from .shard import CoordinatedTopic
 
-T = TypeVar("T")
 
-
-class Coordinator(Generic[ShardT]):
+class Coordinator[ShardT: Shard]:
     """Serves the partitions of an internal topic that this broker leads.
 
     A subclass exposes its shards' decisions to handlers.
@@ -122,7 +120,7 @@ class Coordinator(Generic[ShardT]):
         """Return a key's loaded partition, or an error code if it is not available."""
         return self._runtime.partition(self._finder.partition_for(key))
 
-    def _when_committed(
+    def _when_committed[T](
         self,
         partition: CoordinatedPartition[ShardT],
         response: T,
@@ -135,7 +133,7 @@ class Coordinator(Generic[ShardT]):
             partition, partition.last_written, self._runtime.commit_deadline_s(), response, failed
         )
 
-    async def _wait_and_answer(
+    async def _wait_and_answer[T](
         self,
         partition: CoordinatedPartition[ShardT],
         last_written: CommitFuture | Proof,

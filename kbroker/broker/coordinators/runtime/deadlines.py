@@ -8,12 +8,11 @@ monotonic clock.
 from __future__ import annotations
 
 import heapq
-from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Final, Protocol
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-EventT = TypeVar("EventT")
 
 NEVER: Final = 1 << 62
 _STALE_MIN: Final = 256  # below this, stale entries are not worth a rebuild
@@ -29,7 +28,7 @@ class DeadlineOwner(Protocol):
         ...
 
 
-class Deadline(Generic[EventT]):
+class Deadline[EventT]:
     """A time at which `event` happens to `owner`; set and cancelled through Deadlines."""
 
     __slots__ = ("armed_ms", "due_ms", "event", "owner")
@@ -41,7 +40,7 @@ class Deadline(Generic[EventT]):
         self.armed_ms: int = NEVER  # of its entry in the heap; never later than due_ms
 
 
-class Deadlines(Generic[EventT]):
+class Deadlines[EventT]:
     """All deadlines of one coordinator."""
 
     def __init__(self) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Generic
+from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
@@ -26,8 +26,8 @@ from .deadlines import NEVER, Deadlines
 from .leadership_check import Proof
 from .loader import Loader, is_small
 from .partition import CoordinatedPartition
-from .result import REST_AT_ONCE_MAX, Now, Parked, ResponseT, Result
-from .shard import ShardT
+from .result import REST_AT_ONCE_MAX, Now, Parked, Result
+from .shard import Shard
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -52,7 +52,7 @@ _COORDINATOR_ERRORS: Final = {
 }
 
 
-class ResponseFuture(Parked[ResponseT]):
+class ResponseFuture[ResponseT](Parked[ResponseT]):
     """A parked request whose response wakes a waiting task."""
 
     __slots__ = ("_event",)
@@ -71,7 +71,7 @@ class ResponseFuture(Parked[ResponseT]):
         return self.response
 
 
-class CoordinatorRuntime(Generic[ShardT]):
+class CoordinatorRuntime[ShardT: Shard]:
     """Loads, unloads and runs timers for the partitions of one topic that are led here."""
 
     def __init__(self, topic: CoordinatedTopic[ShardT], clock: Clock) -> None:

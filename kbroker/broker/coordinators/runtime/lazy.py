@@ -5,7 +5,7 @@ The first use is a request, or a replica of the coordinator's topic on this brok
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import trio
 
@@ -15,10 +15,8 @@ if TYPE_CHECKING:
     from .coordinator import Coordinator
     from .partition import LeaderReplica
 
-CoordinatorT = TypeVar("CoordinatorT", bound="Coordinator[Any]")
 
-
-class LazyCoordinator(Generic[CoordinatorT]):
+class LazyCoordinator[CoordinatorT: Coordinator[Any]]:
     """The life cycle of a `Coordinator` that may not exist yet."""
 
     def __init__(self, create: Callable[[], CoordinatorT]) -> None:

@@ -6,7 +6,7 @@ Partitions that clients have asked for come first, then the smallest.
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING, Any, Final, Generic
+from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
@@ -19,7 +19,7 @@ from kbroker.wire.errors import ErrorCode
 
 from .load import Load
 from .replay import UnreadableValue, count_skipped
-from .shard import ShardT
+from .shard import Shard
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -35,7 +35,7 @@ SMALL_LOAD_BYTES: Final = 4 << 20
 RETRY_S: Final = 1.0  # after a load runs out of file descriptors
 
 
-class LoadQueue(Generic[ShardT]):
+class LoadQueue[ShardT: Shard]:
     """Partitions waiting to be loaded: requested ones first, then the smallest."""
 
     def __init__(self) -> None:
@@ -55,7 +55,7 @@ class LoadQueue(Generic[ShardT]):
         return partition
 
 
-class Loader(Generic[ShardT]):
+class Loader[ShardT: Shard]:
     """The loads of one internal topic."""
 
     def __init__(
@@ -193,6 +193,6 @@ class Loader(Generic[ShardT]):
             )
 
 
-def is_small(partition: CoordinatedPartition[ShardT]) -> bool:
+def is_small[ShardT: Shard](partition: CoordinatedPartition[ShardT]) -> bool:
     """Return True if the partition loads quickly enough for clients to wait for it."""
     return partition.load_bytes <= SMALL_LOAD_BYTES

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Generic, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 import trio
 
 from kbroker.wire.errors import ErrorCode
 
-from .shard import ShardT
+from .shard import Shard
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -84,7 +84,7 @@ class LeaderReplica(Protocol):
         ...
 
 
-class CoordinatedPartition(Generic[ShardT]):
+class CoordinatedPartition[ShardT: Shard]:
     """One partition with its shard, from election to resignation."""
 
     __slots__ = (

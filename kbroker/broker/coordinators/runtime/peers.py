@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 import trio
 
@@ -13,13 +13,13 @@ if TYPE_CHECKING:
 
     from kbroker.wire.message import Message, Request
 
-ResponseT = TypeVar("ResponseT", bound="Message")
-
 
 class Peers(Protocol):
     """The other brokers of the cluster."""
 
-    async def ask(self, broker_id: int, request: Request[ResponseT]) -> ResponseT:
+    async def ask[ResponseT: Message](
+        self, broker_id: int, request: Request[ResponseT]
+    ) -> ResponseT:
         """Send a request to a broker and return its response.
 
         Raises RequestError (NETWORK_EXCEPTION) if the broker is unknown, does not respond, or is

@@ -7,18 +7,16 @@ hours, and the next coordinator may not have the records.
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-KeyT = TypeVar("KeyT")
-ValueT = TypeVar("ValueT")
 
 LATEST: Final = (1 << 63) - 1  # an end offset above all records
 
 
-class Replaced(Generic[KeyT, ValueT]):
+class Replaced[KeyT, ValueT]:
     """Values that records have replaced, by key; None where there was none."""
 
     def __init__(self) -> None:

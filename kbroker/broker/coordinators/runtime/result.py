@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.storage.producer.transaction_verification import Verification
 
-RecordT = TypeVar("RecordT")
-OnCommitT = TypeVar("OnCommitT")
-ResponseT = TypeVar("ResponseT")
-AnswerT = TypeVar("AnswerT")
 
 REST_AT_ONCE_MAX: Final = 200  # which takes a millisecond or two
 
@@ -36,7 +32,7 @@ class Writer(NamedTuple):
     verification: Verification | None  # of the coordinator's partition
 
 
-class Parked(Generic[ResponseT]):
+class Parked[ResponseT]:
     """A request whose response comes later. The runtime's subclass wakes the waiting task."""
 
     __slots__ = ("response",)
@@ -49,7 +45,7 @@ class Parked(Generic[ResponseT]):
 
 
 @dataclass(slots=True)
-class Result(Generic[RecordT, OnCommitT, ResponseT]):
+class Result[RecordT, OnCommitT, ResponseT]:
     """The outcome of a decision.
 
     `response` is sent once `records` are committed. It is None if the request is parked, or there
@@ -70,5 +66,5 @@ class Result(Generic[RecordT, OnCommitT, ResponseT]):
     writer: Writer | None = None
     rest: Iterator[Sequence[RecordT]] | None = None
 
-    def answer(self, parked: Parked[AnswerT], response: AnswerT) -> None:
+    def answer[AnswerT](self, parked: Parked[AnswerT], response: AnswerT) -> None:
         self.answers.append((parked, response))

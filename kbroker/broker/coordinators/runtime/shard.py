@@ -7,7 +7,7 @@ CoordinatorShard).
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:
     import logging
@@ -65,20 +65,16 @@ class Shard(Protocol):
         ...
 
 
-ShardT = TypeVar("ShardT", bound=Shard)
-ShardT_contra = TypeVar("ShardT_contra", bound=Shard, contravariant=True)
-
-
-class NewReplay(Protocol[ShardT_contra]):
+class NewReplay[ShardT: Shard](Protocol):
     """A factory for the Replay of one load."""
 
-    def __call__(self, shard: ShardT_contra, *, keeps_latest: bool) -> Replay:
+    def __call__(self, shard: ShardT, *, keeps_latest: bool) -> Replay:
         """Create a Replay. Without `keeps_latest`, it must replay every record in order."""
         ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
-class CoordinatedTopic(Generic[ShardT]):
+class CoordinatedTopic[ShardT: Shard]:
     """An internal topic, as its coordinator describes it to the runtime."""
 
     name: str

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import heapq
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-T = TypeVar("T")
 
 AVAILABLE: Final = 0
 ACQUIRED: Final = 1  # never stored
@@ -36,7 +35,7 @@ def from_wire(structs: Iterable[Any]) -> list[StateBatch]:
     ]
 
 
-def to_wire(batches: Iterable[StateBatch], struct: Callable[..., T]) -> list[T]:
+def to_wire[T](batches: Iterable[StateBatch], struct: Callable[..., T]) -> list[T]:
     """Convert state batches to the class that a request, response or record has for them."""
     return [
         struct(first_offset=first, last_offset=last, delivery_state=state, delivery_count=count)

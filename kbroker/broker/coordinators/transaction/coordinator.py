@@ -13,7 +13,7 @@ stored one, descriptions, and partitions with one replica need none.
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.coordinators.runtime.result import Parked
@@ -71,8 +71,6 @@ PROOF_RECORD: Final = TransactionRemoved("")  # no transactional id is empty
 
 
 log = logging.getLogger("kbroker.transactions")
-
-T = TypeVar("T")
 
 
 class TransactionCoordinator(Coordinator[TransactionShard]):
@@ -275,7 +273,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         if error is not ErrorCode.NONE:
             raise RequestError(error)
 
-    async def _once_committed(self, partition: TransactionPartition, response: T) -> T:
+    async def _once_committed[T](self, partition: TransactionPartition, response: T) -> T:
         """Return `response` once all writes are committed. Raises RequestError if that fails."""
         if not partition.is_all_committed:
             error = await self._runtime.wait_committed(partition, partition.last_written)
@@ -283,7 +281,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
                 raise RequestError(error)
         return response
 
-    def _when_committed(
+    def _when_committed[T](
         self, partition: TransactionPartition, response: T, failed: Callable[[ErrorCode], T]
     ) -> T | Coroutine[Any, Any, T]:
         if not partition.is_all_committed:
@@ -293,7 +291,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
                 return failed(error.code)
         return super()._when_committed(partition, response, failed)
 
-    def _when_proven(
+    def _when_proven[T](
         self, partition: TransactionPartition, response: T, failed: Callable[[ErrorCode], T]
     ) -> T | Coroutine[Any, Any, T]:
         """Like `_when_committed`, for a response from memory that would do harm if it is stale."""
@@ -304,7 +302,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             partition, proof, self._runtime.commit_deadline_s(), response, failed
         )
 
-    def _when_refused(
+    def _when_refused[T](
         self,
         partition: TransactionPartition,
         transactional_id: str,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -20,8 +20,6 @@ if TYPE_CHECKING:
     from kbroker.controller.image.delta import ImageDelta
     from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.message import Message, Request
-
-ResponseT = TypeVar("ResponseT", bound="Message")
 
 
 class BrokerChannel:
@@ -56,7 +54,9 @@ class BrokerChannel:
         finally:
             del self._watchers[on_change]
 
-    async def ask(self, broker_id: int, request: Request[ResponseT]) -> ResponseT:
+    async def ask[ResponseT: Message](
+        self, broker_id: int, request: Request[ResponseT]
+    ) -> ResponseT:
         """Send a request to a broker and return its response.
 
         Raises RequestError (NETWORK_EXCEPTION) if the broker is unknown, does not respond, or is
@@ -72,7 +72,9 @@ class BrokerChannel:
         broker = self._image.brokers.get(broker_id)
         return None if broker is None or broker.fenced else broker.epoch
 
-    async def _ask(self, broker_id: int, request: Request[ResponseT]) -> ResponseT:
+    async def _ask[ResponseT: Message](
+        self, broker_id: int, request: Request[ResponseT]
+    ) -> ResponseT:
         # Imported late: a lone broker never needs these.
         from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
         from kbroker.client.errors import ClientError

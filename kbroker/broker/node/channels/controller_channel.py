@@ -11,7 +11,7 @@ from __future__ import annotations
 import ipaddress
 import math
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
@@ -48,7 +48,6 @@ if TYPE_CHECKING:
     from kbroker.controller.raft.voters import Endpoint
     from kbroker.wire.message import Message, Request
 
-    ResponseT = TypeVar("ResponseT", bound=Message)
 
 RETRY_S: Final = 0.05
 # Requests that only nodes send. Each response has one error code.
@@ -101,21 +100,25 @@ class QuorumChannel:
             if asked_in < epoch:
                 scope.cancel()
 
-    async def send(self, request: Request[ResponseT]) -> ResponseT:
+    async def send[ResponseT: Message](self, request: Request[ResponseT]) -> ResponseT:
         """Send a request. Raises RequestError (REQUEST_TIMED_OUT) if no controller takes it."""
         return await self._send(request, None, trio.CancelScope())
 
-    async def send_within(self, request: Request[ResponseT], timeout_s: float) -> ResponseT | None:
+    async def send_within[ResponseT: Message](
+        self, request: Request[ResponseT], timeout_s: float
+    ) -> ResponseT | None:
         """Send a request, and return None after `timeout_s`, not counting the time to connect."""
         with trio.move_on_after(timeout_s) as limit:
             return await self._send(request, None, limit)
         return None
 
-    async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
+    async def forward[ResponseT: Message](
+        self, request: Request[ResponseT], caller: Caller
+    ) -> ResponseT:
         """Forward a client's request. Raises the same errors as `send`."""
         return await self._send(request, caller, trio.CancelScope())
 
-    async def _send(
+    async def _send[ResponseT: Message](
         self, request: Request[ResponseT], caller: Caller | None, limit: trio.CancelScope
     ) -> ResponseT:
         """Retry until a controller responds. The caller's `limit` pauses while connecting."""
@@ -137,7 +140,7 @@ class QuorumChannel:
             while pool:
                 await pool.pop().close()
 
-    async def _try(
+    async def _try[ResponseT: Message](
         self, request: Request[ResponseT], caller: Caller | None, limit: trio.CancelScope
     ) -> ResponseT:
         """Make one attempt. Raises Disconnected or RequestError (NOT_CONTROLLER) if retriable."""
@@ -240,7 +243,7 @@ class QuorumChannel:
                 await self._moved.wait()
 
 
-async def _ask(
+async def _ask[ResponseT: Message](
     connection: Connection, request: Request[ResponseT], caller: Caller | None
 ) -> ResponseT:
     """Send a request to a controller, in an Envelope if it is a client's.

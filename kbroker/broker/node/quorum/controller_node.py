@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from kbroker.controller.controller import Controller
     from kbroker.wire.message import Message, Request
 
-    ResponseT = TypeVar("ResponseT", bound=Message)
 
 GRACE_S: Final = 0.1  # for requests in flight when the node stops
 RETRY_S: Final = 1.0
@@ -43,10 +42,12 @@ class _Here:
     def __init__(self, controller: Controller) -> None:
         self._controller = controller
 
-    async def send(self, request: Request[ResponseT]) -> ResponseT:
+    async def send[ResponseT: Message](self, request: Request[ResponseT]) -> ResponseT:
         return await self._controller.handle(request)
 
-    async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
+    async def forward[ResponseT: Message](
+        self, request: Request[ResponseT], caller: Caller
+    ) -> ResponseT:
         return await self._controller.handle(request, caller)
 
 

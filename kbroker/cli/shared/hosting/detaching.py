@@ -50,7 +50,7 @@ def detach(words: Sequence[str], directory: str) -> bool:
             for warning in log.warnings():  # nobody reads the log of a start that succeeds
                 print(warning, file=sys.stderr)
             return False
-    except (KeyboardInterrupt, OutputError):
+    except KeyboardInterrupt, OutputError:
         with suppress(ProcessLookupError):
             send_signal(child.pid, signal.SIGTERM)
         child.wait()

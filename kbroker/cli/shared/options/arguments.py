@@ -47,7 +47,7 @@ class Parser(argparse.ArgumentParser):
     """An ArgumentParser that raises UserError, and takes no abbreviations."""
 
     def __init__(self, **options: Any) -> None:
-        # argparse passes its own options to the parsers of actions, such as `color` since 3.14.
+        # argparse passes its own options to the parsers of actions, such as `color`.
         options.update(allow_abbrev=False, formatter_class=_HelpFormatter)
         super().__init__(**options)
 

@@ -15,7 +15,7 @@ def text_encoding(name: str) -> str:
     """Check the name of a text encoding, for `type=`."""
     try:
         "a".encode(name)
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise argparse.ArgumentTypeError(f"{name!r} is not a known text encoding") from None
     return name
 

@@ -129,7 +129,7 @@ def _api_bytes(fields: Fields, text: object, part: str, source: Source) -> objec
         return text
     try:
         content = _SERDES[serde](text)
-    except (KeyError, ValueError, OverflowError):
+    except KeyError, ValueError, OverflowError:
         raise source.refusal(
             f"the {part} cannot be restored from the text of kafka-ui's serde {serde[:200]}. {fix}"
         ) from None

@@ -35,7 +35,7 @@ _ANCHORS: Final = {
     "A": r"\A",
     "z": r"\Z",
     "b": r"\b",
-    "B": r"(?!\b)",  # before Python 3.14, \B does not match an empty text
+    "B": r"\B",
     "Z": rf"{_NOT_IN_CRLF}(?=(?:\r\n|{_LINE_END})?\Z)",
     "$": rf"{_NOT_IN_CRLF}(?={_LINE_END}|\Z)",
     "^": rf"{_NOT_IN_CRLF}(?:\A|(?<={_LINE_END}))(?!\Z)",
@@ -174,7 +174,6 @@ def _text(node: Node) -> str:
         case Group():
             return f"({node.kind}{'|'.join(''.join(map(_text, each)) for each in node.branches)})"
         case Repeat(mode="+"):
-            # Python's own possessive quantifiers are faulty in early releases of 3.11.
             return f"(?>(?>{_text(node.body)}){node.counts})"
         case Repeat():
             return f"{_text(node.body)}{_counts(node)}{node.mode}"

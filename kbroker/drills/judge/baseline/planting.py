@@ -75,7 +75,7 @@ def _changes_of(output: Output) -> Iterator[Output]:
     before, brace, rest = value.partition(b"{")  # a schema's id may come before the JSON
     try:
         members = json.loads(brace + rest)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         yield output._replace(value=value + b"x")
         for column in _COLUMN.finditer(value):
             yield output._replace(value=value[: column.end()] + b"x" + value[column.end() :])

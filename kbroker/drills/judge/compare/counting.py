@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from .outputs import COMPARED_MAX, fields_of
 
@@ -12,8 +12,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
 
     from .outputs import Identifier, Identity, Output
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -96,7 +94,7 @@ def replaced_by(wrong: Output, missing: Sequence[Output]) -> Output | None:
     return best if best is None or len(alike) == 1 or any(likeness(best)[1]) else None
 
 
-def without(outputs: Iterable[T], known: Iterable[T]) -> list[T]:
+def without[T](outputs: Iterable[T], known: Iterable[T]) -> list[T]:
     """Subtract `known` from `outputs` as multisets, and keep the order of `outputs`."""
     left = Counter(known)
     kept = []

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
-from .counting import T, without
+from .counting import without
 
 if TYPE_CHECKING:
     from .ordering import Overtaking
@@ -65,7 +65,7 @@ class Differences:
         scenario.
         """
 
-        def lasting(results: list[T], earlier: list[T], last: list[T]) -> list[T]:
+        def lasting[T](results: list[T], earlier: list[T], last: list[T]) -> list[T]:
             new = without(results, earlier)
             return without(new, without(new, last))
 

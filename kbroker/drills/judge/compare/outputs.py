@@ -114,7 +114,7 @@ def fields_of(output: Output) -> dict[str, str]:
     if text.lstrip().startswith("{"):
         try:
             return fields | dict(_members(VALUE, json.loads(text)))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             pass  # it only looks like JSON, so it has columns
     separator = next((each for each in _SEPARATORS if each in text), None)
     columns = [each.strip() for each in text.split(separator)]

@@ -171,7 +171,7 @@ class AwkwardInput:
         try:
             given = with_insertion(template.unencoded(copy, self._position), insertion)
             changed = template.encoded(self.topic, given)
-        except (InvalidArgument, UnicodeDecodeError):  # as for an enum, a pattern or a length
+        except InvalidArgument, UnicodeDecodeError:  # as for an enum, a pattern or a length
             return None
         return copy.records[self._position]._replace(key=changed.key, value=changed.value)
 

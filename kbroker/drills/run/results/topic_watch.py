@@ -127,7 +127,7 @@ class Watch:
                 self._brokers_due_s = now_s + self._reread_s
                 self._reread_s = min(4 * self._reread_s, REREAD_S_MAX)
                 await self.look_at_brokers()
-        except (ClientError, ControlError):  # a drill may have stopped a node
+        except ClientError, ControlError:  # a drill may have stopped a node
             self.note_change()
             return False
         if lines:

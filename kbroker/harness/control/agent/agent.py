@@ -60,7 +60,6 @@ if TYPE_CHECKING:
         Files,
         HubMethod,
         Observed,
-        P,
         SeedNotes,
     )
     from kbroker.harness.control.journal import Dropped, PackedEntry
@@ -296,10 +295,12 @@ class Agent(Calls):
     async def _note_refusal(self, api: str, code: ErrorCode) -> None:
         await self._tell_hub(HubCalls.refused, kind=f"{api} with {code.name}")
 
-    def _notify(self, method: HubMethod[P, Any], /, *unused: P.args, **arguments: P.kwargs) -> None:
+    def _notify[**P](
+        self, method: HubMethod[P, Any], /, *unused: P.args, **arguments: P.kwargs
+    ) -> None:
         self._nursery.start_soon(lambda: self._tell_hub(method, *unused, **arguments))
 
-    async def _tell_hub(
+    async def _tell_hub[**P](
         self, method: HubMethod[P, Any], /, *unused: P.args, **arguments: P.kwargs
     ) -> None:
         # The hub's reports and rules end with it.

@@ -145,7 +145,7 @@ class _Listener:
             bound = self._bound
             try:
                 transport = await bound.accept()
-            except (trio.ClosedResourceError, OSError):
+            except trio.ClosedResourceError, OSError:
                 if bound is self._bound and self._is_bound:
                     raise
             else:

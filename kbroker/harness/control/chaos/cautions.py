@@ -10,7 +10,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from kbroker.client.connection import CLIENT_ID
 
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from .facts import Facts, Offsets
     from .repertoire import Provocation
 
-T = TypeVar("T")
 
 NOTES_MAX: Final = 100_000  # beyond that, chaos does nothing that depends on them
 _OF_A_JOIN: Final = ("JoinGroup", "SyncGroup", "OffsetFetch")
@@ -148,6 +147,6 @@ class Cautions:
         asked = (self._latest.get(each, set()) for each in sorted(self._clients[group]))
         return all(each <= committed.keys() for each in asked)
 
-    def _add(self, noted: set[T], new: set[T]) -> None:
+    def _add[T](self, noted: set[T], new: set[T]) -> None:
         self._notes += len(new - noted)
         noted |= new

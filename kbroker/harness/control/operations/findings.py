@@ -46,7 +46,7 @@ async def find(
     }
 
 
-def report_text(outcome: "CheckOutcome") -> str:
+def report_text(outcome: CheckOutcome) -> str:
     findings = [asdict(each) for each in outcome.findings]
     found = {"findings": findings, "allowed": outcome.allowed, "unchecked": outcome.unchecked}
     return findings_text(found | {"seen": asdict(outcome.seen)})

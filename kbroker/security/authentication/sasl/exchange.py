@@ -40,7 +40,7 @@ class Success:
 
 
 ServerStep: TypeAlias = Callable[[bytes], Challenge | Success]
-ClientExchange: TypeAlias = Generator[bytes, bytes, None]
+ClientExchange: TypeAlias = Generator[bytes, bytes]
 
 
 def escape_name(name: str) -> str:

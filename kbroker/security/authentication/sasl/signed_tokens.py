@@ -107,7 +107,7 @@ class SignedValidator:
                         "verify_nbf": False,
                     },
                 )
-            except (jwt.InvalidSignatureError, jwt.InvalidKeyError):
+            except jwt.InvalidSignatureError, jwt.InvalidKeyError:
                 continue
             except (jwt.PyJWTError, RecursionError) as error:
                 raise InvalidToken(f"the token is not valid: {type(error).__name__}") from None

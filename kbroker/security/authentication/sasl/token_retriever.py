@@ -85,5 +85,5 @@ class TokenRetriever:
         content = await self._endpoint.read(urlencode(self._form), self._headers)
         try:
             return str(json.loads(content)["access_token"])
-        except (ValueError, TypeError, KeyError, RecursionError):
+        except ValueError, TypeError, KeyError, RecursionError:
             raise EndpointError("the response has no access_token") from None

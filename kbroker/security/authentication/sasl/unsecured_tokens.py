@@ -89,7 +89,7 @@ def decode_part(part: str) -> dict[str, object]:
     """Decode the header or the claims of a JWT. Raises InvalidToken if they are malformed."""
     try:
         decoded = json.loads(urlsafe_b64decode(part + "=" * (-len(part) % 4)))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         decoded = None
     if not isinstance(decoded, dict):
         raise InvalidToken("the token is not a JWT")

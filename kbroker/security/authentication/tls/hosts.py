@@ -8,18 +8,16 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from typing import Final, TypeVar
+from typing import Final
 
 from cryptography import x509
 from cryptography.x509.oid import NameOID
-
-E = TypeVar("E", bound=x509.ExtensionType)
 
 _HOST_NAME: Final = re.compile(r"[a-z0-9-]+(\.[a-z0-9-]+)*")
 _WILDCARD: Final = re.compile(r"([a-z0-9-]*)\*([a-z0-9-]*(?:\.[a-z0-9-]+){2,})")
 
 
-def extension(certificate: x509.Certificate, kind: type[E]) -> E | None:
+def extension[E: x509.ExtensionType](certificate: x509.Certificate, kind: type[E]) -> E | None:
     return next((e.value for e in certificate.extensions if isinstance(e.value, kind)), None)
 
 

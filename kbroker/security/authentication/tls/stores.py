@@ -241,5 +241,5 @@ def _blaming(settings: SecuritySettings, key: TextKey, reason: str) -> Iterator[
         yield
     except ConfigError:
         raise
-    except (ValueError, TypeError, UnsupportedAlgorithm, x509.InvalidVersion):
+    except ValueError, TypeError, UnsupportedAlgorithm, x509.InvalidVersion:
         raise settings.error(key, reason) from None

@@ -206,6 +206,6 @@ def _is_signed_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bo
         arguments = (ec.ECDSA(digest),)
     try:
         key.verify(certificate.signature, certificate.tbs_certificate_bytes, *arguments)  # type: ignore[union-attr, arg-type]
-    except (InvalidSignature, TypeError):  # the latter if the signature is for another kind of key
+    except InvalidSignature, TypeError:  # the latter if the signature is for another kind of key
         return False
     return True

@@ -6,7 +6,7 @@ import json
 import re
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from kbroker.services.registry.errors import Code, RegistryError, unsupported
 from kbroker.services.registry.formats import parse
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from kbroker.services.registry.schema import Fields
     from kbroker.services.registry.state import Record, State, Version
 
-T = TypeVar("T")
 
 SUBJECT_LENGTH_MAX: Final = 1000
 
@@ -130,7 +129,7 @@ class Call:
     def flag(self, name: str) -> bool:
         return self.query.get(name, "").lower() == "true"
 
-    def page(self, items: list[T]) -> list[T]:
+    def page[T](self, items: list[T]) -> list[T]:
         """Apply `offset` and `limit`. A negative limit means all."""
         offset = _integer(self.query.get("offset", "0"))
         limit = _integer(self.query.get("limit", "-1"))

@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, Final
 
 import trio
 
@@ -13,8 +13,6 @@ from kbroker.client.record_json.forms import GivenRecord
 from kbroker.harness.control.interfaces import Decoded
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.signatures import About
-
-T = TypeVar("T")
 
 ROWS_MAX: Final = 50
 OPTIONAL_TIMEOUT_S: Final = 3.0
@@ -48,7 +46,7 @@ class Context:
             self.warnings.append(f"Cannot show {what}. {error}")
 
 
-def paged(rows: Sequence[T], page: int) -> tuple[Sequence[T], Fields]:
+def paged[T](rows: Sequence[T], page: int) -> tuple[Sequence[T], Fields]:
     """Return the rows of a page, or of the last if there are fewer, and the pager's fields."""
     pages = max(1, -(-len(rows) // ROWS_MAX))
     page = min(page, pages)

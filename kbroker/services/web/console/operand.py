@@ -44,7 +44,7 @@ def parse_json(text: str) -> object:
     """
     try:
         return _DECODER.decode(text.removeprefix("\ufeff"))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
@@ -14,7 +14,6 @@ if TYPE_CHECKING:
     from kbroker.client.records.reading import ConsumedRecord
     from kbroker.harness.control.interfaces import Decoded
 
-T = TypeVar("T")
 
 # Larger ones are searched in a thread, since the console may share its event loop with a broker.
 _RECORD_BYTES_INLINE_MAX: Final = 16 << 10  # escapes take up to a second for each MiB
@@ -76,7 +75,7 @@ class Selected(NamedTuple):
     key: Part
     value: Part
 
-    async def compute(self, function: Callable[[Selected], T]) -> T:
+    async def compute[T](self, function: Callable[[Selected], T]) -> T:
         """Call a function of this record, in a thread if the record is large."""
         size = sum(1 + len(name) + len(each or b"") for name, each in self.record.headers)
         if size + self.key.size + self.value.size <= _RECORD_BYTES_INLINE_MAX:

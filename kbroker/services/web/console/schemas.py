@@ -216,7 +216,7 @@ def _text(found: Fields) -> str:
             indented.write(piece)
             if indented.tell() > INDENTED_LENGTH_MAX:
                 return text
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text
     return _STRING_OR_FLOAT.sub(lambda m: numbers[int(m[1])] if m[1] else m[0], indented.getvalue())
 

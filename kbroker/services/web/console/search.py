@@ -22,8 +22,7 @@ PIECE_CHARACTERS_MAX: Final = 64
 _SPACES: Final = " \t\n\r\f"
 _PUNCTUATION: Final = "{}[]:,"
 _OTHER_SPACING: Final = re.compile(f"[{_SPACES}]{{2,}}|[{_SPACES[1:]}]")
-# The group is atomic because Python before 3.11.5 loses its position in (?:...)++.
-_ESCAPES: Final = re.compile(r'(?>\\u[0-9a-fA-F]{4}|\\["\\/bfnrt])++')
+_ESCAPES: Final = re.compile(r'(?:\\u[0-9a-fA-F]{4}|\\["\\/bfnrt])++')
 _ONE_ESCAPE: Final = re.compile(
     r"(\\u(?i:d[89ab][0-9a-f]{2})\\u(?i:d[c-f][0-9a-f]{2})|\\u[0-9a-fA-F]{4})|\\."
 )

@@ -2,7 +2,7 @@
 // there, so that both share Go's build cache.
 module kbroker.compat/foreign/old
 
-go 1.26.0
+go 1.27
 
 require github.com/segmentio/kafka-go v0.4.47
 

@@ -1,6 +1,6 @@
 module kbroker.compat/image
 
-go 1.26.0
+go 1.27
 
 require (
 	github.com/segmentio/kafka-go v0.4.51

@@ -24,7 +24,7 @@ def until_sigterm():
 def is_order(value):
     try:
         return "id" in json.loads(value)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         print("skipping an unreadable record", file=sys.stderr)
         return False
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
 from kbroker.broker.requests.services import RequestContext
@@ -29,8 +29,6 @@ if TYPE_CHECKING:
 
     from kbroker.wire.message import Message
 
-R = TypeVar("R", bound="Message")
-
 
 class GroupRig(ClusterRig):
     """Calls group handlers at a given version. The topic "t" has 3 partitions."""
@@ -48,7 +46,7 @@ class GroupRig(ClusterRig):
         await nursery.start(self.groups.run)
         assert (await self.groups.coordinator.find(GROUP))[0] == ErrorCode.NONE
 
-    async def ask(
+    async def ask[R: Message](
         self,
         request: Message,
         response: type[R],

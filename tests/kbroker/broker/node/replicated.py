@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -49,7 +49,6 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Partition
     from tests.sim.simulator.cluster import Node, SimCluster
 
-ResponseT = TypeVar("ResponseT", bound=Message)
 
 TOPIC: Final = "t"
 BROKERS: Final = range(1, NODES + 1)
@@ -141,7 +140,7 @@ async def in_sync(cluster: SimCluster, through: int, count: int) -> Partition:
         await trio.sleep(0.05)
 
 
-async def ask(
+async def ask[ResponseT: Message](
     cluster: SimCluster,
     node_id: int,
     request: Message,

@@ -41,7 +41,7 @@ async def committed(
             try:
                 async with calling(cluster, leader) as caller:
                     found = await read_committed(caller, TOPIC, index=index)
-            except (ConnectionEnded, OSError):
+            except ConnectionEnded, OSError:
                 found = None
             if found is not None and not found.error_code and wanted(found):
                 return found

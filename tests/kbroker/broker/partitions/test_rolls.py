@@ -60,7 +60,9 @@ def due_to_roll(path, index=0, **settings):
 def begin(path, *indexes, acks=1):
     """Call the Produce handler, and then reuse the buffers as a connection does."""
     request, buffers = request_for.produce("t", None, acks=acks), [batch(b"v") for _ in indexes]
-    request.topic_data[0].partition_data = list(map(PartitionProduceData, indexes, buffers))
+    request.topic_data[0].partition_data = list(
+        map(PartitionProduceData, indexes, buffers, strict=True)
+    )
     result = produce.handle(request, path.context(0, 12))
     for each in buffers:
         each[:] = bytes(len(each))

@@ -1,7 +1,11 @@
+from typing import TYPE_CHECKING
+
 import pytest
-import trio
 
 from .harness import Harness
+
+if TYPE_CHECKING:
+    import trio
 
 
 @pytest.fixture

@@ -1,7 +1,7 @@
 """A watch on a real broker in this process."""
 
 from contextlib import asynccontextmanager
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.drills.events.reading import Reading
 from kbroker.drills.events.readings import Readings
@@ -9,8 +9,10 @@ from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.run.results.results_command import Lines, Script
 from kbroker.drills.run.results.topic_watch import Watch
 from kbroker.drills.sandbox import open_sandbox
-from kbroker.harness.control.hub import Hub
 from tests.kbroker.drills.samples import options, page_with
+
+if TYPE_CHECKING:
+    from kbroker.harness.control.hub import Hub
 
 
 class Seen(NamedTuple):

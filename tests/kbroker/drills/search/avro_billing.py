@@ -31,7 +31,7 @@ def main():
             assert deserialize(message.key(), SerializationContext("orders", "key"))["name"]
             try:
                 order = deserialize(message.value(), SerializationContext("orders", "value"))
-            except (SerializationError, SchemaRegistryError):
+            except SerializationError, SchemaRegistryError:
                 continue
             if order is not None:
                 invoice = {"order": order["id"], "at": time.time()}

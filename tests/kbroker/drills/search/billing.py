@@ -55,7 +55,7 @@ def make_producer():
 def bill(producer, message):
     try:
         invoice = {"order": json.loads(message.value())["id"]}
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         if "fragile" in FLAGS:
             raise
         return

@@ -18,7 +18,7 @@ def bill(producer, message):
     """Return False if the invoice could not be written."""
     try:
         invoice = json.dumps({"order": json.loads(message.value())["id"]})
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return True
     errors = []
     try:

@@ -42,7 +42,7 @@ def ids_in(batch):
     for each in batch:
         try:
             yield json.loads(each.value())["id"]
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             print("skipping an unreadable order", flush=True)
 
 
@@ -288,7 +288,7 @@ def post(order, address=None):
     try:
         api.request("POST", "/", f"put {order}\n")
         return api.getresponse().status
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return 599
     finally:
         api.close()

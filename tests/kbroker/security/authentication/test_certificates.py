@@ -152,7 +152,7 @@ def test_a_weak_certificate_is_warned_of_once(caplog, make, expected):
     case = make()
     assert [refusal(case), refusal(case, "client")] == [None, None]
     assert len(caplog.messages) == len(expected)
-    assert all(map(str.__contains__, caplog.messages, expected))
+    assert all(map(str.__contains__, caplog.messages, expected, strict=True))
 
 
 def test_an_own_weak_certificate_is_warned_of_at_the_start(caplog):

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.records import Record
-from kbroker.broker.coordinators.runtime.result import ResponseT, Result
+from kbroker.broker.coordinators.runtime.result import Result
 
 if TYPE_CHECKING:
     from kbroker.broker.coordinators.runtime.result import Parked
@@ -50,4 +50,4 @@ class StaticMemberStored:
 
 OnCommit = GroupCreated | AssignmentStored | StaticMemberStored
 
-GroupResult: TypeAlias = Result[Record, OnCommit, ResponseT]
+type GroupResult[ResponseT] = Result[Record, OnCommit, ResponseT]

@@ -5,7 +5,7 @@ Each is a version as an int16, followed by a message. Later versions only append
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from kbroker.wire import codec
 from kbroker.wire.errors import ProtocolError
@@ -27,10 +27,10 @@ if TYPE_CHECKING:
 
     from .assignors import Assignment
 
-EmbeddedT = TypeVar("EmbeddedT", ConsumerProtocolAssignment, ConsumerProtocolSubscription)
 
-
-def decode_embedded(cls: type[EmbeddedT], payload: bytes) -> EmbeddedT:
+def decode_embedded[EmbeddedT: (ConsumerProtocolAssignment, ConsumerProtocolSubscription)](
+    cls: type[EmbeddedT], payload: bytes
+) -> EmbeddedT:
     """Decode a subscription or an assignment. Raises ProtocolError if it is malformed."""
     version = int.from_bytes(payload[:2], signed=True)
     if len(payload) < 2 or version < 0:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self
 
 from kbroker.broker.coordinators.group.classic.result import OnCommit
 from kbroker.broker.coordinators.group.records import ModernRecord, Record
@@ -11,15 +11,14 @@ from kbroker.broker.coordinators.runtime.result import Result
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.broker.coordinators.group.records import RecordKind, ValueT
+    from kbroker.broker.coordinators.group.records import RecordKind
     from kbroker.broker.coordinators.runtime.result import Now
+    from kbroker.wire.message import Message
 
     from .group import AnyGroup
 
-GroupT = TypeVar("GroupT", bound="AnyGroup")
 
-
-class Change(Result[Record, OnCommit, Any], Generic[GroupT]):
+class Change[GroupT: AnyGroup](Result[Record, OnCommit, Any]):
     """A context manager in which the group shows the records written so far.
 
     The end of the block restores the group. It changes for good only when the records are in the
@@ -43,12 +42,16 @@ class Change(Result[Record, OnCommit, Any], Generic[GroupT]):
         if error_type is None and not self.records:
             self.run_effects()
 
-    def write(self, kind: RecordKind[ValueT], name: str, value: ValueT | None) -> None:
+    def write[ValueT: Message](
+        self, kind: RecordKind[ValueT], name: str, value: ValueT | None
+    ) -> None:
         """Add a record, or a tombstone if `value` is None."""
         self.records.append(ModernRecord(kind, self.group.group_id, name, value))
         self._undo.append((kind, name, self.group.put(kind, name, value)))
 
-    def write_unseen(self, kind: RecordKind[ValueT], name: str, value: ValueT) -> None:
+    def write_unseen[ValueT: Message](
+        self, kind: RecordKind[ValueT], name: str, value: ValueT
+    ) -> None:
         """Add a record that the decision does not read back. This needs no `with` block."""
         self.records.append(ModernRecord(kind, self.group.group_id, name, value))
 

@@ -7,14 +7,14 @@ the order in which different keys are replayed, so any compacted log gives the s
 from __future__ import annotations
 
 from hashlib import blake2b
-from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple, Protocol
 
 from kbroker.broker.coordinators.group.records import WHOLE_GROUP, ModernRecord
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from kbroker.broker.coordinators.group.records import RecordKind, ValueT
+    from kbroker.broker.coordinators.group.records import RecordKind
     from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.message import Message
 
@@ -32,12 +32,6 @@ class CurrentAssignment(Protocol):
     state: int
 
 
-KeyT = TypeVar("KeyT")
-MemberT = TypeVar("MemberT", bound="Message")
-TargetT = TypeVar("TargetT", bound="Message")
-CurrentT = TypeVar("CurrentT", bound=CurrentAssignment)
-
-
 class Kinds(NamedTuple):
     """The kinds of records of a group type."""
 
@@ -53,7 +47,7 @@ class Kinds(NamedTuple):
         return (self.current, self.target, self.target_epoch, self.member, *self.others, self.epoch)
 
 
-class ModernGroup(Generic[MemberT, TargetT, CurrentT]):
+class ModernGroup[MemberT: Message, TargetT: Message, CurrentT: CurrentAssignment]:
     """The state of one group. Only `put` changes the part that is in the log."""
 
     TYPE_NAME: ClassVar[str]  # in ListGroups, in configuration keys and in `../types.py`
@@ -84,7 +78,7 @@ class ModernGroup(Generic[MemberT, TargetT, CurrentT]):
     def has_kind(self, kind: RecordKind[Any]) -> bool:
         return kind in self._tables
 
-    def table(self, kind: RecordKind[ValueT]) -> dict[str, ValueT]:
+    def table[ValueT: Message](self, kind: RecordKind[ValueT]) -> dict[str, ValueT]:
         """Return the values of a kind by name. The caller must not change them."""
         return self._tables[kind]
 
@@ -162,7 +156,7 @@ class ModernGroup(Generic[MemberT, TargetT, CurrentT]):
 AnyGroup = ModernGroup[Any, Any, Any]
 
 
-def count(counts: dict[KeyT, int], keys: Iterable[KeyT], step: int) -> None:
+def count[KeyT](counts: dict[KeyT, int], keys: Iterable[KeyT], step: int) -> None:
     """Add `step` to the count of each key, and remove the keys whose count becomes 0."""
     for key in keys:
         total = counts.get(key, 0) + step
@@ -172,7 +166,7 @@ def count(counts: dict[KeyT, int], keys: Iterable[KeyT], step: int) -> None:
             del counts[key]
 
 
-def replaced(value: ValueT, **fields: object) -> ValueT:
+def replaced[ValueT: Message](value: ValueT, **fields: object) -> ValueT:
     """Return a copy of a record's value with other values in some fields."""
     names: tuple[str, ...] = value.__slots__
     return type(value)(**{name: getattr(value, name) for name in names} | fields)

@@ -10,15 +10,15 @@ import logging
 from abc import ABC, abstractmethod
 from functools import cache
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Final, Generic
+from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.group.records import WHOLE_GROUP, GroupRemoved
 from kbroker.common.events import note_event
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
 
-from .change import Change, GroupT
-from .group import replaced, topics_hash
+from .change import Change
+from .group import AnyGroup, replaced, topics_hash
 from .membership import remove_member
 from .timers import REBALANCE, SESSION
 
@@ -40,7 +40,7 @@ log = logging.getLogger("kbroker.groups")
 FENCE_RETRY_MS: Final = 500
 
 
-class ModernRules(ABC, Generic[GroupT]):
+class ModernRules[GroupT: AnyGroup](ABC):
     """The decisions about one type of group in one shard. They raise RequestError to refuse."""
 
     group_class: type[GroupT]

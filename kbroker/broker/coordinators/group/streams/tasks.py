@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from itertools import groupby
 from operator import itemgetter
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-T = TypeVar("T")
 
 Task = tuple[str, int]  # subtopology id and partition
 
@@ -52,7 +51,7 @@ def flatten(entries: Iterable[TaskIds] | None) -> list[Task]:
     return [(each.subtopology_id, index) for each in entries or () for index in each.partitions]
 
 
-def by_subtopology(tasks: Iterable[Task], entry_class: Callable[..., T]) -> list[T]:
+def by_subtopology[T](tasks: Iterable[Task], entry_class: Callable[..., T]) -> list[T]:
     """Return the sorted tasks as one `entry_class` for each subtopology."""
     return [
         entry_class(subtopology_id=name, partitions=[index for _, index in entries])

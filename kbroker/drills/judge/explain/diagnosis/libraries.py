@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from functools import wraps
-from typing import TYPE_CHECKING, Concatenate, Final, ParamSpec, TypeAlias
+from typing import TYPE_CHECKING, Concatenate, Final
 
 from kbroker.drills.faults.events import Aborted, Committed, Joined, ProcessChange, Wrote
 from kbroker.drills.faults.fault import Target
@@ -27,11 +27,10 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.attribute.evidence import Evidence
     from kbroker.harness.check.libraries.rows import Fact, KnownBug, Product, Sign
 
-P = ParamSpec("P")
-Diagnosis: TypeAlias = "Callable[Concatenate[Evidence, P], Mistake]"
+type Diagnosis[**P] = Callable[Concatenate[Evidence, P], Mistake]
 
 
-def unless_of_library(harm: str) -> Callable[[Diagnosis[P]], Diagnosis[P]]:
+def unless_of_library[**P](harm: str) -> Callable[[Diagnosis[P]], Diagnosis[P]]:
     """Decorate a diagnosis function to return a matching known client library bug instead.
 
     Only bugs that can cause `harm`, such as "lost" or "stuck", are considered.

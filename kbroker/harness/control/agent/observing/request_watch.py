@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeAlias
 
 import trio
 
@@ -25,13 +25,12 @@ if TYPE_CHECKING:
 
     from .observer import Observer
 
-RequestT = TypeVar("RequestT", bound=Message)
 # Takes the response, or else the name of an error or LOST. Both are None after acks=0.
 Ended: TypeAlias = "Callable[[Any, str | None], None]"
 _FENCED: Final = {ErrorCode.PRODUCER_FENCED.name, ErrorCode.INVALID_PRODUCER_EPOCH.name}
 
 
-class Watch(Generic[RequestT]):
+class Watch[RequestT: Message]:
     """Turns one request into events for the checker.
 
     The method `serving` sees what the broker does, and the method `ended` what the client is told.

@@ -78,7 +78,7 @@ def temporal_number(logical: str, text: str, path: Path) -> int:
     fraction = found[1].rstrip("0") if (found := _FRACTION.search(text)) else ""
     try:
         elapsed = _since_epoch(family, text.replace(found[0], "", 1) if found else text)
-    except (ValueError, TypeError):  # the latter if the zone is missing, or should be
+    except ValueError, TypeError:  # the latter if the zone is missing, or should be
         raise must_be(path, _EXAMPLES[family], text) from None
     if family == "date":
         return elapsed.days

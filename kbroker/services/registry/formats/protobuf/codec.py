@@ -91,7 +91,7 @@ class Codec:
                 if (found := self._names.types.get(name)) and found.path not in self._started:
                     self._load(found.path)
                 return self._pool.FindMessageTypeByName(name)
-            except (KeyError, TypeError):  # the latter if the pool refuses the file or the name
+            except KeyError, TypeError:  # the latter if the pool refuses the file or the name
                 return None
 
     def _find_message(self, given: str | None) -> tuple[str, list[int]]:

@@ -110,7 +110,7 @@ class MessageWriter:
     def _extension(self, name: str) -> Any:
         try:
             return self._pool.FindExtensionByName(name[1:-1]) if name.startswith("[") else None
-        except (KeyError, TypeError):  # the latter for half of a surrogate pair
+        except KeyError, TypeError:  # the latter for half of a surrogate pair
             return None
 
     def _packed(self, value: dict[str, object], path: Path) -> object:

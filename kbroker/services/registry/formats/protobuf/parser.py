@@ -20,10 +20,9 @@ if TYPE_CHECKING:
 
 DEPTH_MAX: Final = 100
 NAME_LENGTH_MAX: Final = 1000  # of a package, and of a type's name within it
-# The groups are atomic because Python before 3.11.5 loses its position in (?:...)++.
-WORD: Final = re.compile(r"(?>[A-Za-z0-9_.-]|(?<=[0-9][eE])\+)++")
+WORD: Final = re.compile(r"(?:[A-Za-z0-9_.-]|(?<=[0-9][eE])\+)++")
 _TOKEN: Final = re.compile(
-    r"(?>[ \t\r\n]++|//[^\n]*+|/\*.*?\*/)*+"
+    r"(?:[ \t\r\n]++|//[^\n]*+|/\*.*?\*/)*+"
     rf"""({WORD.pattern}|"(?:[^"\\]|\\.)*+"|'(?:[^'\\]|\\.)*+'|.|\Z)""",
     re.DOTALL,
 )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import pytest
 import trio
@@ -38,11 +38,10 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
     from kbroker.wire.messages.delete_groups import DeletableGroupResult
 
-T = TypeVar("T")
 CLIENT = Client("app", "/127.0.0.1", 9)
 
 
-async def answer(given: T | Coroutine[Any, Any, T], of: type[T]) -> T:
+async def answer[T](given: T | Coroutine[Any, Any, T], of: type[T]) -> T:
     return given if isinstance(given, of) else await given  # type: ignore[misc]
 
 

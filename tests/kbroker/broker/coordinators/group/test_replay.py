@@ -166,7 +166,7 @@ def whole(batches: Sequence[Batch]) -> tuple[GroupShard, int]:
             else:
                 try:
                     record = decode(key, value)
-                except (UnknownRecord, ProtocolError):
+                except UnknownRecord, ProtocolError:
                     skipped += 1
                 else:
                     shard.replay(record, offset, batch.producer_id)

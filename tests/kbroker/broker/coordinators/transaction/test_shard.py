@@ -7,7 +7,7 @@ write again, and a transaction ends as it was decided.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import pytest
 from hypothesis import settings
@@ -33,7 +33,6 @@ from kbroker.wire.errors import ErrorCode, RequestError
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
-T = TypeVar("T")
 
 NAME = "tx"
 WHERE = ("t", 0)
@@ -130,7 +129,7 @@ def _known(transaction: Transaction) -> ProducerAndEpoch:
     return ProducerAndEpoch(transaction.producer_id, transaction.producer_epoch)
 
 
-def unless(codes: Collection[ErrorCode], ask: Callable[[], T]) -> T | None:
+def unless[T](codes: Collection[ErrorCode], ask: Callable[[], T]) -> T | None:
     """Return the result of `ask`, or None if it fails with one of `codes`."""
     try:
         return ask()
