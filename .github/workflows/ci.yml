@@ -68,7 +68,7 @@ jobs:
         with:
           node-version: "26"
       - run: apt-get update -q && apt-get install -q -y maven python3-venv
-      - uses: mamba-org/setup-micromamba@v3    # .ci/installs gets Python 3.15 with it
+      - uses: mamba-org/setup-micromamba@v3    # for Python 3.15, and the Python of the image's local base
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none

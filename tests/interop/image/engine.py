@@ -24,7 +24,7 @@ from tests.interop.foreign.environments import EnvironmentMissing
 PACKAGING = Path(__file__).parents[3] / "packaging" / "image"
 CACHE = Path("~/.cache/kbroker/image").expanduser()
 IMAGE = "localhost/kbroker:latest"
-BASE = "localhost/kbroker-base:forky"
+BASE = "localhost/kbroker-base:trixie"
 # Some modules of Testcontainers choose their script by the tag, as if it were Confluent's version.
 TAGS = ("0.9.0", "7.9.0", "8.0.0")
 TIMEOUT_S = 180

@@ -28,7 +28,7 @@ FAKE_ENGINE = """#!/bin/sh
 echo "$*" >> "$0.calls"
 case $1 in
 --version) echo "$(basename "$0") version 1" ;;
-image) [ "$3" = localhost/kbroker-base:forky ] ;;
+image) [ "$3" = localhost/kbroker-base:trixie ] ;;
 pull) exit "$PULL_STATUS" ;;
 esac
 """
@@ -211,7 +211,7 @@ def build(tmp_path, engine, *words, pull_status=0):
     ("words", "pull_status", "base"),
     [
         ([], 0, "python:3.14-slim"),
-        ([], 1, "localhost/kbroker-base:forky"),
+        ([], 1, "localhost/kbroker-base:trixie"),
         (["--base", "mine"], 0, "mine"),
     ],
 )

@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.net.URI;
 import java.net.URL;
 import java.net.URLClassLoader;
 import java.nio.file.Files;
@@ -41,7 +42,7 @@ class ProgramTest {
     }
 
     private Path find() {
-        try (var loader = new URLClassLoader(new URL[] {new URL("file:" + home + "/classes/")}, null)) {
+        try (var loader = new URLClassLoader(new URL[] {URI.create("file:" + home + "/classes/").toURL()}, null)) {
             return Program.find(properties::get, environment::get, loader).path();
         } catch (IOException error) {
             throw new UncheckedIOException(error);
