@@ -32,7 +32,7 @@ SPRING = (
     ("org.postgresql", "postgresql", "42.7.15"),
     ("org.slf4j", "slf4j-api", "2.0.17"),  # Spring Boot does not start with the older one
 )
-PYTHON_PACKAGES = ("confluent-kafka==2.12.2", "psycopg[binary]==3.2.9")
+PYTHON_PACKAGES = ("confluent-kafka==2.12.2", "psycopg[binary]==3.3.11")
 KAFKA_PYTHON = ("kafka-python==3.0.13", *environments.CODEC_LIBRARIES)
 DATABASE = "shop_{job}"
 TABLE = "create table invoices (id text primary key, cents int)"
