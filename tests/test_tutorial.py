@@ -72,8 +72,6 @@ def test_the_first_test_passes_then_finds_the_bug_and_passes_after_the_fix(tmp_p
         (tmp_path / "test_orders.py").write_text(source, "utf-8")
         return shell(commands("docs/first-test.md")["test"], tmp_path).stdout
 
-    (filters,) = blocks(pages()["docs/troubleshooting.md"], "ini")
-    (tmp_path / "pytest.ini").write_text(filters, "utf-8")
     assert "\n1 passed in " in outcome(first)
     failed = outcome(first + second)
     assert "\n1 failed, 1 passed" in failed
