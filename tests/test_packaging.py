@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 from packaging.requirements import Requirement
+from packaging.specifiers import SpecifierSet
 from packaging.utils import canonicalize_name
 
 from tests.kit.signals import needs_posix
@@ -226,3 +227,20 @@ def test_an_unknown_choice_of_versions_is_refused(archive_build, monkeypatch):
     monkeypatch.setenv("KBROKER_VERSIONS", "latest")
     with pytest.raises(SystemExit, match="must be pinned or newest, not 'latest'"):
         archive_build["main"]()
+
+
+def test_a_python_that_is_too_old_for_the_archive_is_refused_before_the_build(
+    archive_build, tmp_path
+):
+    (tmp_path / "pyproject.toml").write_text('requires-python = ">=3.99"\n', "utf-8")
+    archive_build["ROOT"] = tmp_path
+    with pytest.raises(SystemExit, match=r"needs Python 3\.99 or later. Set PYTHON"):
+        archive_build["main"]()
+
+
+@pytest.mark.parametrize("command", ["Wheel", "EditableWheel"])
+def test_a_python_that_is_too_old_is_refused_before_pip_resolves_anything(command):
+    commands = runpy.run_path(str(ROOT / "packaging/python/build_commands.py"))
+    distribution = commands["Distribution"]({"python_requires": SpecifierSet(">=3.99")})
+    with pytest.raises(SystemExit, match=r"needs Python >=3\.99, and this is 3\.1"):
+        commands[command](distribution).finalize_options()

@@ -7,6 +7,7 @@ fails then, and `never` builds a pure wheel.
 from __future__ import annotations
 
 import os
+import platform
 import shutil
 import subprocess
 import sys
@@ -28,6 +29,7 @@ MODES = ("auto", "always", "never")
 
 class Wheel(bdist_wheel):
     def finalize_options(self) -> None:
+        _require_python(self.distribution)
         _add_scanner(self.distribution)
         super().finalize_options()
 
@@ -41,6 +43,7 @@ class Wheel(bdist_wheel):
 
 class EditableWheel(editable_wheel):
     def finalize_options(self) -> None:
+        _require_python(self.distribution)
         _add_scanner(self.distribution)
         super().finalize_options()
 
@@ -68,6 +71,14 @@ def compile_scanner(source: Path, target: Path) -> None:
             raise CompileError(f"mypyc could not compile {source}")
         target.parent.mkdir(parents=True, exist_ok=True)
         shutil.move(Path(work, target.name), target)
+
+
+def _require_python(distribution: Distribution) -> None:
+    """Exit on an old Python, where pip 23 would first try old releases of each library."""
+    wanted = distribution.metadata.python_requires  # type: ignore[attr-defined]
+    found = platform.python_version()
+    if not wanted.contains(found.removesuffix("+"), prereleases=True):
+        sys.exit(f"kbroker needs Python {wanted}, and this is {found}.")
 
 
 def _add_scanner(distribution: Distribution) -> None:
