@@ -67,7 +67,10 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: "26"
-      - run: apt-get update -q && apt-get install -q -y maven python3-venv
+      - run: |
+          apt-get update -q && apt-get install -q -y python3-venv
+          curl -fsS https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/3.10.3/apache-maven-3.10.3-bin.tar.gz | tar -xzC /opt
+          ln -s /opt/apache-maven-3.10.3/bin/mvn /usr/local/bin/
       - uses: mamba-org/setup-micromamba@v3    # for Python 3.15, and the Python of the image's local base
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

@@ -20,7 +20,9 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       - if: matrix.container
-        run: apt-get update -q && apt-get install -q -y --no-install-recommends maven
+        run: |
+          curl -fsS https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/3.10.3/apache-maven-3.10.3-bin.tar.gz | tar -xzC /opt
+          ln -s /opt/apache-maven-3.10.3/bin/mvn /usr/local/bin/
       - uses: actions/setup-python@v6
         with:
           python-version: "3.14"

@@ -393,7 +393,7 @@ PARTS = {
         page=CONTRIBUTORS_PAGE,
     ),
     "image": Part(
-        "The image runs under Podman, and has Debian's Python, whichever one runs the "
+        "The image runs under Podman, and has its base's Python, whichever one runs the "
         "benchmarks. Apache Kafka runs without a container.",
         (
             _row("image.first-record", "start until a record is acknowledged", "s", ratio=1 / 3),

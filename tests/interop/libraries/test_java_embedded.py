@@ -125,8 +125,9 @@ def write_project(folder, head, dependencies, files):
     parts = [f"io.kbroker:kbroker-test:{__version__}".split(":")]
     parts += [each.split(":") for each in dependencies]
     tags = ("groupId", "artifactId", "version")
+    element = "<{0}>{1}</{0}>".format
     listed = "".join(
-        f"<dependency>{''.join(map('<{0}>{1}</{0}>'.format, tags, each, strict=True))}</dependency>"
+        f"<dependency>{''.join(map(element, tags, each, strict=False))}</dependency>"
         for each in parts
     )
     pom = (
