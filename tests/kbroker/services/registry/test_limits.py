@@ -109,7 +109,7 @@ def test_the_size_of_a_schema_or_a_refusal_decides_how_many_are_cached(api, pars
 
 @pytest.mark.parametrize(
     ("text", "expected"),
-    [("[" * 5000, "nested too deeply"), (json.dumps("n" * 5000), "the type 'nnn")],
+    [("[" * 5000 + "]" * 5000, "nested too deeply"), (json.dumps("n" * 5000), "the type 'nnn")],
     ids=["deep", "long"],
 )
 def test_a_cached_refusal_has_a_short_reason(parses, text, expected):
