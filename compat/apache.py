@@ -174,7 +174,8 @@ def java_command(
     given = os.environ.get("KAFKA_OPTS", "").split()
     jars = f"{libs(version)}/*"
     path = jars if classes is None else f"{classes}{os.pathsep}{jars}"
-    return ["java", f"-Xmx{heap}", *flags, *given, "-cp", path, main_class, *args]
+    native = "--enable-native-access=ALL-UNNAMED"  # or Java warns when a codec loads its library
+    return ["java", f"-Xmx{heap}", native, *flags, *given, "-cp", path, main_class, *args]
 
 
 def tool_command(
