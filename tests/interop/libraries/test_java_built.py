@@ -144,9 +144,9 @@ def test_nothing_is_left_after_sigkill_to_the_test_runner(user):
     user.wait_until_nothing_is_left()
 
 
-def test_the_examples_pass_on_junit_6_and_without_spring_kafka_test(user):
+def test_the_examples_pass_on_junit_5_10_and_without_spring_kafka_test(user):
     folder = user.home / "variants"
-    edit(copy_project("junit", folder / "junit") / "pom.xml", r"5\.11\.4", "6.1.3")
+    edit(copy_project("junit", folder / "junit") / "pom.xml", r"6\.1\.3", "5.10.5")
     lean = copy_project("spring-boot", folder / "lean")
     edit(lean / "pom.xml", "<!-- Only for.*?</dependency>", "")
     edit(lean / BILLING_TEST, r"import org.springframework.kafka.test[^;]*;", "")
