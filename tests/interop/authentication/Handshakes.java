@@ -20,6 +20,8 @@ public class Handshakes {
         // Java 17's own default, which an installation may have edited.
         Security.setProperty("jdk.tls.disabledAlgorithms", "SSLv3, TLSv1, TLSv1.1, RC4, DES, "
             + "MD5withRSA, DH keySize < 1024, EC keySize < 224, 3DES_EDE_CBC, anon, NULL, ECDH");
+        // Java 17 takes a chain of 10 from either side, but Java 25 only one of 8 from a client.
+        System.setProperty("jdk.tls.maxCertificateChainLength", "10");
         var input = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = input.readLine()) != null; ) {
             System.out.println(run(line.split("\t")).replace('\n', ' '));
