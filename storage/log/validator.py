@@ -323,7 +323,14 @@ def _pieces(
     limit = config.max_decompressed_batch_bytes
     is_limited = codec and (is_rebuilt or config.compacts)
     max_bytes = limit if is_limited else INT64_MAX
-    return pieces(codec, view[HEADER:], max_bytes, block_bytes_max=limit, piece_bytes=piece_bytes)
+    return pieces(
+        codec,
+        view[HEADER:],
+        max_bytes,
+        checks_gzip_tail=True,
+        block_bytes_max=limit,
+        piece_bytes=piece_bytes,
+    )
 
 
 def _recompression_weight(config: LogConfig) -> int:

@@ -48,7 +48,8 @@ _GZIP_MAGIC = 0x8B1F
 _GZIP_DEFLATE = 8
 _GZIP_HEADER_CRC, _GZIP_EXTRA, _GZIP_NAME, _GZIP_COMMENT = 2, 4, 8, 16
 _GZIP_TRAILER = struct.Struct("<II")
-# GZIPInputStream ignores this many trailing bytes, which are too few for another member.
+# Java 17 ignores this many trailing bytes, which are too few for another member, so a stored batch
+# may have them. Java 25 fails if they begin with a header.
 _GZIP_IGNORED_MAX = 18
 # zlib copies the input behind a member's end. So a later member gets this much first, then more.
 _GZIP_INPUT_BYTES = 1024
@@ -120,6 +121,7 @@ def pieces(
     max_bytes: int = DECOMPRESSED_BYTES_MAX,
     *,
     checks_lz4_header: bool = True,
+    checks_gzip_tail: bool = False,
     block_bytes_max: int | None = None,
     piece_bytes: int = 1 << 20,
 ) -> Iterator[bytes]:
@@ -128,14 +130,15 @@ def pieces(
     Raises CompressionError if the stream is corrupt or truncated, or exceeds `max_bytes`. A piece
     has at most `piece_bytes`, but a block of lz4 or snappy is one piece whatever its size.
     `block_bytes_max` can limit that of snappy further. Work that gives no content yields empty
-    pieces, so that the reader can pause.
+    pieces, so that the reader can pause. `checks_gzip_tail` is for a batch that is not stored yet.
     """
     match codec:
         case Codec.NONE:
             starts = range(0, len(data), piece_bytes)
             return _bounded((bytes(data[at : at + piece_bytes]) for at in starts), max_bytes)
         case Codec.GZIP:
-            return _decompress_gzip(data, max_bytes, piece_bytes)
+            ignored_max = 0 if checks_gzip_tail else _GZIP_IGNORED_MAX
+            return _decompress_gzip(data, max_bytes, piece_bytes, ignored_max)
         case Codec.SNAPPY:
             return _decompress_snappy(data, max_bytes, min(max_bytes, block_bytes_max or max_bytes))
         case Codec.LZ4:
@@ -175,7 +178,9 @@ def _bounded(found: Iterable[bytes], max_bytes: int) -> Iterator[bytes]:
         yield piece
 
 
-def _decompress_gzip(data: Buffer, max_bytes: int, piece_bytes: int) -> Iterator[bytes]:
+def _decompress_gzip(
+    data: Buffer, max_bytes: int, piece_bytes: int, ignored_max: int
+) -> Iterator[bytes]:
     """Decompress members until no valid header follows, as Java's GZIPInputStream does."""
     remaining = max_bytes
     source = memoryview(data)
@@ -207,7 +212,7 @@ def _decompress_gzip(data: Buffer, max_bytes: int, piece_bytes: int) -> Iterator
         if _GZIP_TRAILER.unpack_from(behind) != (crc, size & 0xFFFF_FFFF):
             raise CompressionError("gzip: the checksum or the size of a member is wrong")
         source = behind[_GZIP_TRAILER.size :]
-        if len(source) <= _GZIP_IGNORED_MAX:
+        if len(source) <= ignored_max:
             return
         try:
             position, input_bytes = _end_of_gzip_header(source), _GZIP_INPUT_BYTES

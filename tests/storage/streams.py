@@ -15,7 +15,7 @@ import snappy
 import zstandard
 
 from kbroker.compat.kit.lz4_streams import lz4_stream
-from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.compression import Codec, pieces
 from kbroker.storage.record.lz4_frame import xxh32
 
 if TYPE_CHECKING:
@@ -92,6 +92,11 @@ def flipped(stream: bytes, at: int) -> bytes:
     return bytes(broken)
 
 
+def read_as_produced(codec: Codec, stream: bytes | memoryview) -> bytes:
+    """Decompress a stream as the validation of a new batch does."""
+    return b"".join(pieces(codec, stream, checks_gzip_tail=True))
+
+
 def cases() -> list[Case]:
     return [*_behind(), *_cut_off(), *_gzip(), *_lz4(), *_zstd(), *_snappy()]
 
@@ -163,7 +168,8 @@ def _gzip() -> Iterator[Case]:
         yield Case(f"a wrong {name}", codec, flipped(first, at), None)
         yield Case(f"a second, wrong {name}", codec, first + flipped(gzip_stream(SECOND), at), None)
     yield Case("a second that is none", codec, first + GZIP_HEADER + b"\xff" * 30, None)
-    yield Case("18 bytes that begin like one", codec, first + GZIP_HEADER + bytes(8), FIRST)
+    yield Case("9 bytes that begin like one", codec, first + GZIP_HEADER[:-1], FIRST)
+    yield Case("18 bytes that begin like one", codec, first + GZIP_HEADER + bytes(8), None)
     yield Case("19 bytes that begin like one", codec, first + GZIP_HEADER + bytes(9), None)
 
 

@@ -16,13 +16,14 @@ from kbroker.compat import apache
 from kbroker.compat.kit.lz4_streams import lz4_stream
 from kbroker.compat.line_process import LineProcess
 from kbroker.storage.errors import CompressionError
-from kbroker.storage.record.compression import Codec, decompress
+from kbroker.storage.record.compression import Codec
 from tests.kit.seeds import read_seed
 from tests.storage.streams import (
     MAKERS,
     Case,
     cases,
     gzip_member,
+    read_as_produced,
     snappy_chunk,
     zstd_skippable,
     zstd_stream,
@@ -92,7 +93,7 @@ def test_random_compressed_streams_decompress_as_they_do_in_java(java: Readers) 
 
 def ours(codec: Codec, stream: bytes) -> bytes | None:
     try:
-        return decompress(codec, stream)
+        return read_as_produced(codec, stream)
     except CompressionError:
         return None
 

@@ -43,6 +43,7 @@ from kbroker.storage.record.compression import Codec
 from kbroker.storage.record.varint import append_varint
 from tests.storage.golden import RECORDS
 from tests.storage.logs import as_read
+from tests.storage.streams import GZIP_HEADER
 
 NOW_MS = 2000
 CONFIG = LogConfig()
@@ -109,6 +110,15 @@ def test_a_read_only_batch_is_copied_so_that_its_offsets_can_be_assigned() -> No
     validated = validate(memoryview(BASE), CONFIG, NOW_MS)
     assert not validated.batch.readonly
     assert validated.batch == BASE
+
+
+def test_a_short_second_gzip_member_is_refused_but_a_stored_batch_with_one_is_read() -> None:
+    whole = build_batch(RECORDS, codec=Codec.GZIP)
+    longer = whole + GZIP_HEADER + bytes(8)
+    batch = patch(longer, LENGTH_AT, len(longer) - LOG_OVERHEAD, 4)
+    with pytest.raises(StorageError, match="gzip: "):
+        accept(batch)
+    assert contents(batch) == contents(whole)
 
 
 @pytest.mark.parametrize("size", [0, 1, 11, 12, 16, 17, 60, 61, len(BASE) - 1])

@@ -24,7 +24,7 @@ from kbroker.storage.record.compression import (
 )
 from kbroker.storage.record.lz4_library import library
 from tests.kit.tables import for_each_row
-from tests.storage.streams import Case, cases, flipped, lz4_with_header
+from tests.storage.streams import Case, cases, flipped, lz4_with_header, read_as_produced
 
 COMPRESSED = [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD]
 TEXT = b"".join(b"line %d of a text that compresses\n" % number for number in range(5000))
@@ -90,10 +90,10 @@ def test_a_higher_level_compresses_more() -> None:
 def test_streams_are_read_as_apache_kafka_reads_them(case: Case) -> None:
     if case.content is None:
         with pytest.raises(CompressionError):
-            decompress(case.codec, case.stream)
+            read_as_produced(case.codec, case.stream)
     else:
-        assert decompress(case.codec, case.stream) == case.content
-        assert decompress(case.codec, memoryview(case.stream)) == case.content
+        assert read_as_produced(case.codec, case.stream) == case.content
+        assert read_as_produced(case.codec, memoryview(case.stream)) == case.content
 
 
 def test_the_lz4_header_checksum_can_be_ignored() -> None:
