@@ -117,7 +117,7 @@ def test_a_wheel_has_nothing_that_an_earlier_build_has_left(tmp_path):
     shutil.copytree(ROOT / "packaging/python", tmp_path / "packaging/python")
     command = SETTINGS["tool"]["setuptools"]["cmdclass"]["bdist_wheel"]
     (tmp_path / "pyproject.toml").write_text(
-        'project = {name = "kbroker", version = "1"}\n'
+        'project = {name = "kbroker", version = "1", requires-python = ">=3"}\n'
         f'tool.setuptools = {{packages = ["kbroker"], cmdclass.bdist_wheel = "{command}"}}\n',
         "utf-8",
     )

@@ -123,7 +123,8 @@ async def test_a_large_offsets_partition_loads_while_other_groups_are_served(
         answers = {group: await committed(client, group) for group in SMALL_GROUPS}
         assert await find(client, "large") == (ErrorCode.NONE, 1)
         assert await list_groups(client) == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-        error, _ = await client.produce("t", build_batch([NewRecord(0, b"k", b"v")]))
+        # With acks=all, the load could end while a delayed thread syncs the record.
+        error, _ = await client.produce("t", build_batch([NewRecord(0, b"k", b"v")]), acks=1)
         assert error is ErrorCode.NONE
         assert await committed(client, "large") is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
         while (found := await committed(client, "large")) is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:

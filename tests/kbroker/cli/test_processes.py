@@ -178,7 +178,9 @@ def test_after_ctrl_c_the_broker_serves_its_command_until_that_exits(tmp_path: P
     script = (
         "import socket, time\n"
         "try:\n"
-        "    print(flush=True); time.sleep(120)\n"
+        "    print(flush=True)\n"
+        # A signal that arrives just before a sleep begins is handled only after it.
+        "    for _ in range(2400): time.sleep(0.05)\n"
         "except KeyboardInterrupt:\n"
         "    time.sleep(0.5)\n"
         "    socket.create_connection(os.environ['KAFKA_BOOTSTRAP_SERVERS'].split(':')).close()\n"
