@@ -75,6 +75,7 @@ def compile_scanner(source: Path, target: Path) -> None:
 
 def _require_python(distribution: Distribution) -> None:
     """Exit on an old Python, where pip 23 would first try old releases of each library."""
+    # setuptools adds this attribute at run time, so its type stubs lack it.
     wanted = distribution.metadata.python_requires  # type: ignore[attr-defined]
     found = platform.python_version()
     if not wanted.contains(found.removesuffix("+"), prereleases=True):

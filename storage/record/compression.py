@@ -130,7 +130,10 @@ def pieces(
     Raises CompressionError if the stream is corrupt or truncated, or exceeds `max_bytes`. A piece
     has at most `piece_bytes`, but a block of lz4 or snappy is one piece whatever its size.
     `block_bytes_max` can limit that of snappy further. Work that gives no content yields empty
-    pieces, so that the reader can pause. `checks_gzip_tail` is for a batch that is not stored yet.
+    pieces, so that the reader can pause.
+
+    With `checks_gzip_tail`, a short gzip header after the last member is an error too. New batches
+    are checked for that, but stored ones must stay readable.
     """
     match codec:
         case Codec.NONE:

@@ -185,8 +185,9 @@ def test_each_dynamic_key_is_accepted_in_the_same_scopes_as_by_apache_kafka(
         base = key.removeprefix(prefix)
         if config.is_fixed(key) and one[0] == INVALID_REQUEST:
             return other[0] == INVALID_REQUEST or "dynamically" in (one[1] or "")
-        if prefix and not name and base == "min.insync.replicas":
-            return one[0] == other[0]  # Kafka's message on Java 25 differs from that on Java 17
+        # Kafka gives this message only on Java 25. On Java 17, it gives the same one as kbroker.
+        if prefix and other[1] == "Invalid value 1 for configuration min.insync.replicas":
+            return one[0] == other[0]
         return not differs(base if port == "port" else "", keys[base].type == "CLASS", one, other)
 
     differences = [

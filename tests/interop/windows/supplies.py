@@ -20,6 +20,7 @@ from tests.interop.foreign import environments
 CACHE = Path("~/.cache/kbroker/windows").expanduser()
 REPOSITORY = Path(__file__).parents[3]
 PYTHON = "3.14"
+# The libraries require Java 25 and Node 26, which have not been tried under Wine.
 JAVA_RELEASE = "24"
 POWERSHELL, NODE, JAVA = "powershell", "nodejs=22", f"openjdk={JAVA_RELEASE}"
 # The Wine 8 of Debian 12 cannot load cramjam, which python-snappy needs. This one has Wine 10.

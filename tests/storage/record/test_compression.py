@@ -24,7 +24,7 @@ from kbroker.storage.record.compression import (
 )
 from kbroker.storage.record.lz4_library import library
 from tests.kit.tables import for_each_row
-from tests.storage.streams import Case, cases, flipped, lz4_with_header, read_as_produced
+from tests.storage.streams import FIRST, Case, cases, flipped, lz4_with_header, read_as_produced
 
 COMPRESSED = [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD]
 TEXT = b"".join(b"line %d of a text that compresses\n" % number for number in range(5000))
@@ -94,6 +94,17 @@ def test_streams_are_read_as_apache_kafka_reads_them(case: Case) -> None:
     else:
         assert read_as_produced(case.codec, case.stream) == case.content
         assert read_as_produced(case.codec, memoryview(case.stream)) == case.content
+
+
+@for_each_row("case", cases())
+def test_stored_streams_are_read_like_new_ones_except_for_a_short_gzip_tail(case: Case) -> None:
+    expected = FIRST if case.name == "18 bytes that begin like one" else case.content
+    if expected is None:
+        with pytest.raises(CompressionError):
+            decompress(case.codec, case.stream)
+    else:
+        assert decompress(case.codec, case.stream) == expected
+        assert decompress(case.codec, memoryview(case.stream)) == expected
 
 
 def test_the_lz4_header_checksum_can_be_ignored() -> None:
