@@ -10,7 +10,7 @@
 Each seed also draws its features (`features.py`), such as an authorizer, age or an operator.
 
 A run that fails is repeated with fewer and fewer faults. What is left of them is printed as a
-storm that a test can keep (`tests/sim/test_storms.py`), and the next seed follows. In the end, a
+storm that a test can keep (`tests/sim/kept.py`), and the next seed follows. In the end, a
 table shows how often each invariant had something to compare. 100 seeds or more fail if one never
 had. This tries new seeds for an hour:
 

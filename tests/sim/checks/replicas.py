@@ -73,6 +73,7 @@ class Replicas(Observer):
         self._model = model or Model(str)
         self._by_name: dict[tuple[int, str], tuple[History, Replica]] = {}
         self._starting: dict[Node, bool] = {}  # whether the start follows a clean stop
+        self._emptied: set[Node] = set()  # have lost all log directories, and are not ready yet
         self._violation: Violation | None = None  # found within a broker's disk call
 
     async def watch(self) -> None:
@@ -142,6 +143,7 @@ class Replicas(Observer):
             self._model.configs.look(self._cluster.nodes, self._cluster.world.now_s)
             for node in [each for each in self._starting if each.is_ready]:
                 del self._starting[node]
+                self._emptied.discard(node)
                 for history, replica in self._on(node):
                     history.elections.note_ready(replica)
 
@@ -225,6 +227,10 @@ class Replicas(Observer):
             has_elr = node.settings.get("kbroker.release") != "3.9"
             self.histories[key] = History(partition, self._model, has_elr=has_elr)
         history = self.histories[key]
+        if node in self._emptied and node.id not in history.replicas:
+            # It was assigned while the broker was stopped. The controller cannot know that the
+            # lost disks never had its log.
+            history.replica_on(node).is_emptied = True
         replica = history.replica_on(node)
         if replica.partition is not partition and not partition.removed:
             if replica.is_discarded:
@@ -353,6 +359,8 @@ class Replicas(Observer):
         ]
         with self.fault(node, Cause.UNNOTICED):
             yield
+        if set(log_dirs) >= set(node.log_dirs):
+            self._emptied.add(node)
         for _, replica in self._on(node):
             # As in Apache Kafka, a stop counts as clean only if each directory has a record of it.
             replica.is_suspect, replica.is_bystander = True, False
