@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from kbroker.wire.api_keys import ApiKey
 
+# The scenarios whose Fetch gets the records that removed versions of Produce have written.
+FETCHING_OLD_WRITES = ("boundaries.there", "twice.there", "deleted_topics.used")
 ELR = "eligible.leader.replicas.version"
 # (kind, name) of a cause: patterns of "API scenario: step | path | older value | newer value".
 # The first match counts. < > stand for square brackets.
@@ -13,9 +15,6 @@ SHOWN_BEFORE_4_0: dict[tuple[str, str], tuple[str, ...]] = {
         "Produce * | *.base_offset | *",
         "Fetch * | *.high_watermark | *",
         "Fetch * | *.last_stable_offset | *",
-        "Fetch boundaries.there: * | *.records | *",
-        "Fetch twice.there: * | *.records | *",
-        "Fetch deleted_topics.used: * | *.records | *",
         "ListOffsets boundaries.there: *timestamp=-1 | *.offset | *",
         "OffsetForLeaderEpoch *.there: * | *.end_offset | *",
         "DeleteRecords boundaries.there: * | *.low_watermark | *",

@@ -16,7 +16,7 @@ from kbroker.compat.differential.choices import plain
 from kbroker.compat.differential.run import compare_observed
 from kbroker.compat.differential.scenarios.all_keys import OWN_KEYS
 
-from .before_4_0 import SHOWN_BEFORE_4_0
+from .before_4_0 import FETCHING_OLD_WRITES, SHOWN_BEFORE_4_0
 from .coverage import BY_NAME
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from kbroker.compat.tree import Tree
     from kbroker.wire.limits import Limits
 
-FETCH, API_VERSIONS = 1, 18
+PRODUCE, FETCH, API_VERSIONS = 0, 1, 18
 METADATA_VERSION = "metadata.version"
 FAILS_WITHIN = "a clear error"  # the name of the choice
 RESOURCES: tuple[ConfiguredResource, ...] = ("BROKER", "TOPIC", "GROUP", "CLIENT_METRICS")
@@ -154,11 +154,19 @@ def cause_of(difference: Difference, old: Release, new: Release) -> Cause | None
 
 def _before_4_0(difference: Difference) -> Cause | None:
     d = difference
+    if d.api == "Fetch" and d.scenario in FETCHING_OLD_WRITES and d.path.endswith(".records"):
+        return Cause("api", str(PRODUCE)) if _one_begins_with_the_other(d.left, d.right) else None
     text = plain(f"{d.api} {d.scenario}: {d.step} | {d.path} | {d.left} | {d.right}")
     for cause, patterns in SHOWN_BEFORE_4_0.items():
         if any(fnmatchcase(text, pattern) for pattern in patterns):
             return Cause(*cause)
     return None
+
+
+def _one_begins_with_the_other(left: Tree, right: Tree) -> bool:
+    if not (isinstance(left, list) and isinstance(right, list) and left and right):
+        return False
+    return left[: len(right)] == right[: len(left)]
 
 
 def _key(difference: Difference, changed: set[str]) -> Cause | None:

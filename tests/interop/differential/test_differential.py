@@ -129,6 +129,18 @@ def test_recordings_of_two_releases_differ_only_where_the_release_data_explains_
     assert {cause_of(each, *releases) for each in found} == causes(*releases)
 
 
+@pytest.mark.parametrize(
+    ("older", "newer", "is_explained"),
+    [([1, 2, 3], [1, 2], True), ([1], [1, 2], True), ([1, 2, 3], [1, 3], False), ([1], [], False)],
+)
+def test_old_versions_of_produce_explain_only_further_records_in_a_fetch(
+    older, newer, is_explained
+):
+    path = "responses[0].partitions[0].records"
+    difference = Difference("twice.there", "Fetch v4 whole", "Fetch", 4, path, older, newer)
+    assert (cause_of(difference, RELEASES["3.9"], RELEASES["4.3"]) is not None) == is_explained
+
+
 def test_the_api_versions_response_equals_that_of_apache_kafka(replayed: Run) -> None:
     """Compare the APIs in order, and the features, with no intended difference allowed."""
     theirs, ours = (
