@@ -30,6 +30,7 @@ def without_overload(seed: int, nodes: int) -> RecordStorm:
     return replace(storm, faults=tuple(each for each in storm.all_faults if each not in added))
 
 
+EMPTIED_UNOPENED = replace(RecordStorm.of(3884097466, nodes=3), release="3.9").with_drawn_features()
 # Runs that once failed, named for the bug in the product or in the simulated clients.
 KEPT = {
     "a renewal waited for the writes of other members until its lock had expired": ShareStorm(
@@ -341,7 +342,8 @@ KEPT = {
             clients=("transactions", "lone commits"),
         )
     ),
-    "the operator overlooked an emptied leader that had never opened its replica": (
-        replace(RecordStorm.of(3884097466, nodes=3), release="3.9").with_drawn_features()
+    "a full log directory took a replica in another one offline": replace(
+        EMPTIED_UNOPENED, seed=7, faults=EMPTIED_UNOPENED.all_faults, release="4.4"
     ),
+    "the operator overlooked an emptied leader that had never opened its replica": EMPTIED_UNOPENED,
 }

@@ -76,8 +76,8 @@ MUTANTS = [
     Mutant(
         "a leader confirms DeleteRecords before its disk has the new log start",
         "kbroker/broker/handlers/delete_records.py",
-        "is_saved = await _checkpoint(store)",
-        "is_saved = True",
+        "if not await _checkpoint(store, each)",
+        "if False",
     ),
     Mutant(
         "a follower confirms DeleteRecords before its disk has the new log start",

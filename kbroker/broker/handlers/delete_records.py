@@ -30,9 +30,11 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
+    from kbroker.storage.log_dir.log_dir import LogDir
     from kbroker.wire.messages.delete_records import DeleteRecordsRequest
 
-    Waiting = list[tuple[Partition, CommitFuture, DeleteRecordsPartitionResult]]
+    # The path is that of the log directory. A later move checkpoints the new start itself.
+    Waiting = list[tuple[Partition, str, CommitFuture, DeleteRecordsPartitionResult]]
 
 UNKNOWN_LOW_WATERMARK: Final = -1
 
@@ -87,7 +89,7 @@ def _answer(
         partition = _partition(topic, index, ctx)
         wait = delete_records(partition, offset)
         answer.low_watermark = wait.watermark
-        waiting.append((partition, wait, answer))
+        waiting.append((partition, partition.log.directory.log_dir, wait, answer))
     except Exception as error:
         _fail(answer, refusal(error, f"DeleteRecords of {topic}-{index}").code)
     return answer
@@ -103,10 +105,10 @@ def _partition(topic: str, index: int, ctx: RequestContext) -> Partition:
     return ctx.services.partitions.leader(topic, index)
 
 
-async def _checkpoint(store: LogStore) -> bool:
-    """Write the new log start offsets. Return False if a disk fails or is full."""
+async def _checkpoint(store: LogStore, directory: LogDir) -> bool:
+    """Write a directory's new log start offsets. Return False if its disk fails or is full."""
     try:
-        await store.write_offset_checkpoints()
+        await store.write_offset_checkpoints(directory)
     except DiskError as error:
         store.report_trouble("the log start offsets cannot be written", error)
         store.report_failure(error.log_dir)
@@ -117,9 +119,11 @@ async def _checkpoint(store: LogStore) -> bool:
 async def _wait(waiting: Waiting, timeout_ms: int, store: LogStore) -> None:
     """Wait for the disk and the replicas, and fill in each partition's low watermark or error."""
     deadline_s = trio.current_time() + max(0, timeout_ms) / 1000
-    is_saved = await _checkpoint(store)
-    for partition, wait, answer in waiting:
-        if partition.offline or not is_saved:
+    paths = {path for _, path, _, _ in waiting}
+    changed = [each for each in store.directories if each.path in paths]
+    unsaved = [each.path for each in changed if not await _checkpoint(store, each)]
+    for partition, path, wait, answer in waiting:
+        if partition.offline or path in unsaved:
             _fail(answer, ErrorCode.KAFKA_STORAGE_ERROR)
             continue
         code = await wait.result(deadline_s)

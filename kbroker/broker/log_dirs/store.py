@@ -474,16 +474,15 @@ class LogStore(DefaultOwner):
             write for directory in self._all() for write in directory.checkpoints.offset_writes()
         ]
 
-    async def write_offset_checkpoints(self, only: LogDir | None = None) -> None:
-        """Write the offset checkpoints of one directory or all, in a thread. Raises DiskError.
+    async def write_offset_checkpoints(self, directory: LogDir) -> None:
+        """Write the offset checkpoints of a directory, in a thread. Raises DiskError.
 
         They may use the reserve, since records must be deletable on a full disk.
         """
-        for directory in self._all() if only is None else [only]:
-            for write in directory.checkpoints.offset_writes():
-                await trio.to_thread.run_sync(
-                    directory.reserve.spend_on, write, limiter=self.checkpoint_limiter
-                )
+        for write in directory.checkpoints.offset_writes():
+            await trio.to_thread.run_sync(
+                directory.reserve.spend_on, write, limiter=self.checkpoint_limiter
+            )
 
     def high_watermark_checkpoints(self) -> list[Callable[[], None]]:
         """Return calls that write changed high watermarks, or raise DiskError."""

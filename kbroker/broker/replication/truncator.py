@@ -102,18 +102,17 @@ class Truncator:
         await self._carry_out(following, sync_names(partition))
 
     async def settle(self, following: Following) -> None:
-        """Wait until any truncation has ended and the recovery points are checkpointed.
+        """Wait until any truncation has ended and the replica's recovery point is checkpointed.
 
-        The partition goes offline if they cannot be written.
+        The partition goes offline if that cannot be written.
         """
         if following.cut is not None:
             await following.cut.hurry()
         if following in self.unsaved:
             try:
-                await self._save()
+                await self._save([following])
             except DiskError as error:
-                store = self._around.store
-                store.report_trouble("the recovery points cannot be written", error)
+                log.error("%s is offline: %s", following.partition, error)
                 following.partition.go_offline()
 
     async def save_until_done(self) -> None:
@@ -121,7 +120,7 @@ class Truncator:
         store = self._around.store
         while True:
             try:
-                await self._save()
+                await self._save(self.unsaved)
                 return
             except DiskError as error:
                 store.report_trouble("the recovery points cannot be written", error)
@@ -170,13 +169,18 @@ class Truncator:
         await self.save_until_done()
         following.cut = None
 
-    async def _save(self) -> None:
-        """Checkpoint the recovery points. Raises DiskError on failure.
+    async def _save(self, replicas: Iterable[Following]) -> None:
+        """Checkpoint the recovery points of these replicas. Raises DiskError on failure.
 
-        No recovery point may lie past a truncated log's end when appends resume.
+        No recovery point may lie past a truncated log's end when appends resume. Other log
+        directories are left alone, since they may be full.
         """
-        saved = {each: each.partition.log_start_offset for each in self.unsaved}
-        await self._around.store.write_offset_checkpoints()
+        store = self._around.store
+        saved = {each: each.partition.log_start_offset for each in replicas}
+        paths = {each.partition.log.directory.log_dir for each in saved}
+        for directory in store.directories:
+            if directory.path in paths:
+                await store.write_offset_checkpoints(directory)
         for following, start_offset in saved.items():
             following.saved_start_offset = start_offset
             self.unsaved.pop(following, None)

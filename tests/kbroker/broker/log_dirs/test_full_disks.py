@@ -11,8 +11,10 @@ import trio.testing
 
 from kbroker.compat.kit import request_for
 from kbroker.config.parsers.topic_spec import TopicSpec
+from kbroker.storage.checkpoint.checkpoint_files import LOG_START_OFFSET_CHECKPOINT
 from kbroker.storage.errors import DiskError
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.delete_records import DeleteRecordsPartition, DeleteRecordsResponse
 from kbroker.wire.messages.find_coordinator import (
     FindCoordinatorRequest,
     FindCoordinatorResponse,
@@ -165,6 +167,26 @@ async def test_a_checkpoint_that_hits_a_full_disk_is_written_once_space_is_freed
         assert set((await admin.dir_errors()).values()) == {ErrorCode.NONE}
         machine.disk.limit(home, None)
         await until_async(is_written)
+
+
+@pytest.mark.parametrize("full", [0, 1])
+async def test_a_full_directory_fails_the_deletion_of_records_only_for_its_own_partitions(full):
+    machine = TwoDirs()
+    async with machine.two(TopicSpec("t", 2)) as admin:
+        request = request_for.delete_records("t", 1, timeout_ms=5000)
+        request.topics[0].partitions.append(DeleteRecordsPartition(partition_index=1, offset=1))
+        for index in (0, 1):
+            await admin.produce("t", b"x", index)
+        (home,) = machine.holders("t", full)
+        machine.disk.limit(home, machine.disk.used(home))
+        response = await admin.client.call(request, DeleteRecordsResponse)
+        machine.disk.limit(home, None)
+        codes = {each.partition_index: each.error_code for each in response.topics[0].partitions}
+        assert codes == {full: ErrorCode.KAFKA_STORAGE_ERROR, 1 - full: ErrorCode.NONE}
+        written = machine.disk.read_file(
+            f"{elsewhere(machine, 't', full)}/{LOG_START_OFFSET_CHECKPOINT}"
+        )
+        assert written == b"0\n1\nt %d 1\n" % (1 - full)
 
 
 async def test_a_partition_created_on_a_full_disk_comes_online_once_space_is_freed() -> None:

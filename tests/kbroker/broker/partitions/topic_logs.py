@@ -58,10 +58,11 @@ def end_transaction(partition: Partition) -> None:
 class TopicLogs:
     """The logs of a broker with one topic, on a simulated disk."""
 
-    def __init__(self, connect: Connect = connect_nowhere) -> None:
+    def __init__(self, connect: Connect = connect_nowhere, log_dirs=("/data",)) -> None:
         """Set up the logs. `connect` opens connections to other brokers."""
         self.disk = SimDisk(random.Random(1))
-        self.disk.make_dir("/data")
+        for path in log_dirs:
+            self.disk.make_dir(path)
         self.disk.fsync_dir("/")
         self.clock = WallClock()
         self.config = BrokerConfig(
@@ -72,7 +73,7 @@ class TopicLogs:
             config=self.config,
             image=self.cluster.image,
             clock=self.clock,
-            directories=[new_directory(self.disk)],
+            directories=[new_directory(self.disk, path) for path in log_dirs],
         )
         self.table = services.partitions
         self.store = services.log_store

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import asynccontextmanager
+from itertools import cycle
 from typing import TYPE_CHECKING
 
 import trio
@@ -30,9 +31,9 @@ EPOCH = 7
 class Follower(TopicLogs):
     """Follows broker 2 with its partitions of `t`."""
 
-    def __init__(self) -> None:
+    def __init__(self, log_dirs=("/data",)) -> None:
         self.leader = Leader()
-        super().__init__(self.leader.connect)
+        super().__init__(self.leader.connect, log_dirs)
 
     def of(self, index: int) -> Partition:
         found = self.table.get("t", index)
@@ -49,9 +50,12 @@ class Follower(TopicLogs):
 
 @asynccontextmanager
 async def following(
-    partitions: int = 1, configs: Mapping[str, str] | None = None
+    partitions: int = 1, configs: Mapping[str, str] | None = None, log_dirs=("/data",)
 ) -> AsyncIterator[Follower]:
-    rig = Follower()
+    """Run a follower whose partitions take the log directories in turn."""
+    rig = Follower(log_dirs)
+    for index, directory in zip(range(partitions), cycle(rig.store.directories)):
+        rig.store.prefer("t", index, directory)
     replicas = [LEADER, NODE_ID]
     await rig.publish(
         rig.cluster.add_topic(
@@ -72,9 +76,9 @@ def some(*batches: tuple[int, int, int], index: int = 0, high_watermark: int = 0
     )
 
 
-def diverging(epoch: int, end_offset: int) -> PartitionData:
+def diverging(epoch: int, end_offset: int, index: int = 0) -> PartitionData:
     return PartitionData(
-        partition_index=0,
+        partition_index=index,
         high_watermark=0,
         records=b"",
         diverging_epoch=EpochEndOffset(epoch=epoch, end_offset=end_offset),

@@ -127,7 +127,7 @@ async def test_a_follower_does_not_fetch_while_its_lowered_recovery_point_cannot
 
 
 async def test_a_new_leader_goes_offline_if_its_lowered_recovery_point_cannot_be_written(
-    autojump_clock: trio.testing.MockClock,
+    autojump_clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
     async with following(1, {"flush.messages": "1"}) as rig:
         asked = await with_checkpointed_records(rig)
@@ -138,6 +138,45 @@ async def test_a_new_leader_goes_offline_if_its_lowered_recovery_point_cannot_be
         assert (rig.partition.log_end_offset, rig.partition.offline) == (1, False)
         await rig.hear(NODE_ID, EPOCH + 1)
         assert rig.partition.offline
+        assert "t-0 is offline: " in caplog.text
+
+
+async def with_a_full_second_directory(rig: Follower) -> Asked:
+    """Give both partitions records, fill the directory of the second, and return the next request.
+
+    Both have a checkpointed recovery point, and that of the second is out of date.
+    """
+    assert rig.of(1).log.directory.log_dir == "/more"
+    (await with_checkpointed_records(rig)).answer(some((0, 1, 6), (1, 1, 7), index=1))
+    asked = await rig.leader.asked()
+    for write in rig.store.offset_checkpoints():
+        write()
+    asked.answer(some((2, 1, 7), index=1))
+    asked = await rig.leader.asked()
+    await let_time_pass_until(lambda: not rig.of(1).flushing)
+    for _ in range(1000):
+        rig.disk.fail_next("rename", errno.ENOSPC, f"/more/{RECOVERY_POINT_CHECKPOINT}")
+    return asked
+
+
+async def test_a_truncated_replica_fetches_although_another_log_directory_is_full(autojump_clock):
+    async with following(2, {"flush.messages": "1"}, ("/data", "/more")) as rig:
+        (await with_a_full_second_directory(rig)).answer(diverging(5, 1))
+        with trio.fail_after(10):
+            assert (await asked_for(rig, 0)).positions[0] == (1, 5)
+        assert recovery_point(rig) <= 1
+
+
+async def test_a_truncated_replica_becomes_leader_while_another_waits_for_its_full_directory(
+    autojump_clock,
+):
+    async with following(2, {"flush.messages": "1"}, ("/data", "/more")) as rig:
+        asked = await with_a_full_second_directory(rig)
+        asked.answer(diverging(6, 1, index=1), diverging(5, 1))
+        await trio.sleep(0.1)
+        await rig.hear(NODE_ID, EPOCH + 1)
+        assert (rig.partition.is_leader, rig.partition.offline) == (True, False)
+        assert recovery_point(rig) <= 1
 
 
 async def test_a_truncation_that_hits_a_full_disk_completes_once_space_is_freed(
