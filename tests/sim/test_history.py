@@ -156,6 +156,29 @@ def test_an_emptied_replica_may_lead_only_if_its_assigned_directory_has_returned
     assert history.end_offset == (0 if RETURNS[steps] else 2)
 
 
+@pytest.mark.parametrize(
+    ("lost", "was_ready", "is_emptied"),
+    [
+        (["/data", "/more"], False, True),
+        (["/data", "/more"], True, False),
+        (["/more"], False, False),
+    ],
+)
+def test_a_new_replica_counts_as_emptied_only_during_a_start_after_the_loss_of_all_disks(
+    lost, was_ready, is_emptied
+):
+    cluster = SimCluster(World(1), 3, lambda _: {"log.dirs": "/data,/more"})
+    node, replicas = cluster.node(1), Replicas(cluster)
+    with replicas.loss_of(node, lost):
+        pass
+    replicas.before_start(node)
+    node.is_ready = was_ready
+    replicas.look()
+    replicas._attach(node, empty_partition(node, partition_state(1), LogConfig()))
+    (history,) = replicas.histories.values()
+    assert history.replicas[1].is_emptied == is_emptied
+
+
 @pytest.mark.parametrize("leader", [1, -1])
 @pytest.mark.parametrize(("isr", "elr"), [([1], []), ([1, 2], []), ([1], [2])], ids=str)
 def test_the_election_of_a_short_replica_is_judged_by_the_state_just_before_it(

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from kbroker.wire.api_keys import ApiKey
 
-# The scenarios whose Fetch gets the records that removed versions of Produce have written.
-FETCHING_OLD_WRITES = ("boundaries.there", "twice.there", "deleted_topics.used")
+# These scenarios write with several versions of Produce, so that a later Fetch gets more records
+# from the release that has more of those versions.
+MORE_RECORDS_BEFORE_4_0 = ("boundaries.there", "twice.there")
+FEWER_RECORDS_BEFORE_4_0 = ("deleted_topics.used",)
 ELR = "eligible.leader.replicas.version"
 # (kind, name) of a cause: patterns of "API scenario: step | path | older value | newer value".
 # The first match counts. < > stand for square brackets.

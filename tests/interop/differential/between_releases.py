@@ -16,7 +16,7 @@ from kbroker.compat.differential.choices import plain
 from kbroker.compat.differential.run import compare_observed
 from kbroker.compat.differential.scenarios.all_keys import OWN_KEYS
 
-from .before_4_0 import FETCHING_OLD_WRITES, SHOWN_BEFORE_4_0
+from .before_4_0 import FEWER_RECORDS_BEFORE_4_0, MORE_RECORDS_BEFORE_4_0, SHOWN_BEFORE_4_0
 from .coverage import BY_NAME
 
 if TYPE_CHECKING:
@@ -154,8 +154,11 @@ def cause_of(difference: Difference, old: Release, new: Release) -> Cause | None
 
 def _before_4_0(difference: Difference) -> Cause | None:
     d = difference
-    if d.api == "Fetch" and d.scenario in FETCHING_OLD_WRITES and d.path.endswith(".records"):
-        return Cause("api", str(PRODUCE)) if _one_begins_with_the_other(d.left, d.right) else None
+    if (d.api == "Fetch" and d.path.endswith(".records")) and (
+        (d.scenario in MORE_RECORDS_BEFORE_4_0 and _begins_with(d.left, d.right))
+        or (d.scenario in FEWER_RECORDS_BEFORE_4_0 and _begins_with(d.right, d.left))
+    ):
+        return Cause("api", str(PRODUCE))
     text = plain(f"{d.api} {d.scenario}: {d.step} | {d.path} | {d.left} | {d.right}")
     for cause, patterns in SHOWN_BEFORE_4_0.items():
         if any(fnmatchcase(text, pattern) for pattern in patterns):
@@ -163,10 +166,10 @@ def _before_4_0(difference: Difference) -> Cause | None:
     return None
 
 
-def _one_begins_with_the_other(left: Tree, right: Tree) -> bool:
-    if not (isinstance(left, list) and isinstance(right, list) and left and right):
+def _begins_with(longer: Tree, shorter: Tree) -> bool:
+    if not (isinstance(longer, list) and isinstance(shorter, list) and shorter):
         return False
-    return left[: len(right)] == right[: len(left)]
+    return longer[: len(shorter)] == shorter
 
 
 def _key(difference: Difference, changed: set[str]) -> Cause | None:

@@ -130,14 +130,22 @@ def test_recordings_of_two_releases_differ_only_where_the_release_data_explains_
 
 
 @pytest.mark.parametrize(
-    ("older", "newer", "is_explained"),
-    [([1, 2, 3], [1, 2], True), ([1], [1, 2], True), ([1, 2, 3], [1, 3], False), ([1], [], False)],
+    ("scenario", "older", "newer", "is_explained"),
+    [
+        ("twice.there", [1, 2, 3], [1, 2], True),
+        ("twice.there", [1, 2, 3], [1, 3], False),
+        ("twice.there", [1], [1, 2], False),
+        ("twice.there", [1], [], False),
+        ("deleted_topics.used", [1], [1, 2], True),
+        ("deleted_topics.used", [1, 2], [1], False),
+        ("fetch.limits", [1, 2], [1], False),
+    ],
 )
-def test_old_versions_of_produce_explain_only_further_records_in_a_fetch(
-    older, newer, is_explained
+def test_the_versions_of_produce_explain_only_further_records_in_a_fetch(
+    scenario, older, newer, is_explained
 ):
     path = "responses[0].partitions[0].records"
-    difference = Difference("twice.there", "Fetch v4 whole", "Fetch", 4, path, older, newer)
+    difference = Difference(scenario, "Fetch v4 whole", "Fetch", 4, path, older, newer)
     assert (cause_of(difference, RELEASES["3.9"], RELEASES["4.3"]) is not None) == is_explained
 
 

@@ -228,8 +228,8 @@ class Replicas(Observer):
             self.histories[key] = History(partition, self._model, has_elr=has_elr)
         history = self.histories[key]
         if node in self._emptied and node.id not in history.replicas:
-            # It was assigned while the broker was stopped. The controller cannot know that the
-            # lost disks never had its log.
+            # It may have been assigned before the broker registered its new disks, and then the
+            # controller cannot know that the lost ones never had its log.
             history.replica_on(node).is_emptied = True
         replica = history.replica_on(node)
         if replica.partition is not partition and not partition.removed:

@@ -112,12 +112,16 @@ def test_a_read_only_batch_is_copied_so_that_its_offsets_can_be_assigned() -> No
     assert validated.batch == BASE
 
 
-def test_a_short_second_gzip_member_is_refused_but_a_stored_batch_with_one_is_read() -> None:
+@pytest.mark.parametrize("stored_as", ["producer", "zstd"])
+@pytest.mark.parametrize("after_header", [0, 8])
+def test_a_short_second_gzip_member_is_refused_but_a_stored_batch_with_one_is_read(
+    stored_as, after_header
+):
     whole = build_batch(RECORDS, codec=Codec.GZIP)
-    longer = whole + GZIP_HEADER + bytes(8)
+    longer = whole + GZIP_HEADER + bytes(after_header)
     batch = patch(longer, LENGTH_AT, len(longer) - LOG_OVERHEAD, 4)
     with pytest.raises(StorageError, match="gzip: "):
-        accept(batch)
+        accept(batch, replace(CONFIG, compression_type=stored_as))
     assert contents(batch) == contents(whole)
 
 
