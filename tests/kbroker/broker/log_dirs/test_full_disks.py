@@ -189,6 +189,18 @@ async def test_a_full_directory_fails_the_deletion_of_records_only_for_its_own_p
         assert written == b"0\n1\nt %d 1\n" % (1 - full)
 
 
+@pytest.mark.parametrize("ending", ["", "/"])
+async def test_a_deletion_of_records_is_checkpointed_only_in_its_own_directory(ending):
+    machine, settings = TwoDirs(), {"log.dirs": f"{DATA}{ending},{OTHER}{ending}"}
+    async with machine.two(TopicSpec("t", 2), settings=settings) as admin:
+        for index in (0, 1):
+            await admin.produce("t", b"x", index)
+        await delete_before(admin, 1)
+        own, other = (f"{machine.holders('t', x)[0]}/{LOG_START_OFFSET_CHECKPOINT}" for x in (0, 1))
+        assert machine.disk.read_file(own) == b"0\n1\nt 0 1\n"
+        assert not machine.disk.exists(other)
+
+
 async def test_a_partition_created_on_a_full_disk_comes_online_once_space_is_freed() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 2)) as admin:

@@ -89,8 +89,9 @@ async def cut_on_a_full_disk(rig: Follower) -> Asked:
     return await rig.leader.asked()
 
 
-def recovery_point(rig: Follower) -> int:
-    return read_offsets(rig.disk, f"/data/{RECOVERY_POINT_CHECKPOINT}")["t", 0]
+def recovery_point(rig: Follower, index: int = 0) -> int:
+    log_dir = rig.of(index).log.directory.log_dir
+    return read_offsets(rig.disk, f"{log_dir}/{RECOVERY_POINT_CHECKPOINT}")["t", index]
 
 
 async def with_checkpointed_records(rig: Follower) -> Asked:
@@ -141,22 +142,39 @@ async def test_a_new_leader_goes_offline_if_its_lowered_recovery_point_cannot_be
         assert "t-0 is offline: " in caplog.text
 
 
-async def with_a_full_second_directory(rig: Follower) -> Asked:
-    """Give both partitions records, fill the directory of the second, and return the next request.
+async def with_records_in_two_directories(rig: Follower) -> Asked:
+    """Give both partitions records, and return the next request.
 
     Both have a checkpointed recovery point, and that of the second is out of date.
     """
     assert rig.of(1).log.directory.log_dir == "/more"
-    (await with_checkpointed_records(rig)).answer(some((0, 1, 6), (1, 1, 7), index=1))
-    asked = await rig.leader.asked()
-    for write in rig.store.offset_checkpoints():
-        write()
-    asked.answer(some((2, 1, 7), index=1))
+    (await with_checkpointed_records(rig)).answer(some((0, 1, 6), (1, 4, 7), index=1))
     asked = await rig.leader.asked()
     await let_time_pass_until(lambda: not rig.of(1).flushing)
+    for write in rig.store.offset_checkpoints():
+        write()
+    asked.answer(some((5, 1, 7), index=1))
+    asked = await rig.leader.asked()
+    await let_time_pass_until(lambda: not rig.of(1).flushing)
+    assert recovery_point(rig, 1) > 1
+    return asked
+
+
+async def with_a_full_second_directory(rig: Follower) -> Asked:
+    asked = await with_records_in_two_directories(rig)
     for _ in range(1000):
         rig.disk.fail_next("rename", errno.ENOSPC, f"/more/{RECOVERY_POINT_CHECKPOINT}")
     return asked
+
+
+async def test_truncations_in_two_directories_are_checkpointed_before_the_next_fetch(
+    autojump_clock,
+):
+    async with following(2, {"flush.messages": "1"}, ("/data", "/more")) as rig:
+        asked = await with_records_in_two_directories(rig)
+        asked.answer(diverging(6, 1, index=1), diverging(5, 1))
+        await rig.leader.asked()
+        assert max(recovery_point(rig, 0), recovery_point(rig, 1)) <= 1
 
 
 async def test_a_truncated_replica_fetches_although_another_log_directory_is_full(autojump_clock):
@@ -177,6 +195,8 @@ async def test_a_truncated_replica_becomes_leader_while_another_waits_for_its_fu
         await rig.hear(NODE_ID, EPOCH + 1)
         assert (rig.partition.is_leader, rig.partition.offline) == (True, False)
         assert recovery_point(rig) <= 1
+        await rig.hear(NODE_ID, EPOCH + 1, index=1)
+        assert rig.of(1).offline
 
 
 async def test_a_truncation_that_hits_a_full_disk_completes_once_space_is_freed(
