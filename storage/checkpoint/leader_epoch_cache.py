@@ -16,10 +16,12 @@ from __future__ import annotations
 
 import threading
 from bisect import bisect_right
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage.disk.interface import TEMPORARY_SUFFIX
+from kbroker.storage.errors import DiskFull
 
 from .checkpoint_files import (
     LEADER_EPOCH_CHECKPOINT,
@@ -42,6 +44,13 @@ class EpochEndOffset(NamedTuple):
 
     leader_epoch: int
     end_offset: int
+
+
+def write_if_possible(write: Callable[[], None]) -> None:
+    """Run a write of `begin_flush`, but leave the file stale if the disk is full."""
+    # The log may have been deleted or moved meanwhile. Its next flush writes the epochs too.
+    with suppress(FileNotFoundError, DiskFull):
+        write()
 
 
 class LeaderEpochCache:

@@ -14,6 +14,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from kbroker.storage.checkpoint.leader_epoch_cache import write_if_possible
 from kbroker.storage.errors import CorruptBatch, DiskFull
 
 from .truncation import discard_segment, increment_log_start_offset
@@ -72,6 +73,13 @@ def retention(
                 if not (yield from _verify_ages(log, outlived)):
                     return
                 outlived = _outlived(log, rule(log, now_ms), limit)[: len(outlived)]
+            if _must_save_epochs(log, outlived):
+                write = log.epochs.begin_flush(log.log_end_offset)
+                if write and not (yield from _unchanged_by(log, partial(write_if_possible, write))):
+                    return
+                outlived = _outlived(log, rule(log, now_ms), limit)[: len(outlived)]
+            if _must_save_epochs(log, outlived):
+                outlived.pop()  # the disk is full, and the earlier segments can free some space
             if not outlived:
                 continue
             if len(outlived) == len(log.segments):
@@ -86,6 +94,11 @@ def retention(
             increment_log_start_offset(log, log.end_of(outlived[-1]))
             for segment in outlived:
                 discard_segment(log, segment, now_ms)
+
+
+def _must_save_epochs(log: Log, outlived: list[LogSegment]) -> bool:
+    """Return True if deleting these segments needs a roll that would wait for the disk."""
+    return len(outlived) == len(log.segments) and log.needs_epoch_save
 
 
 def _verify_ages(log: Log, segments: list[LogSegment]) -> Generator[Callable[[], None], None, bool]:

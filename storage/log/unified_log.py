@@ -171,7 +171,7 @@ class Log:
 
     @property
     def needs_epoch_save(self) -> bool:
-        """Whether the leader epochs must be flushed before an append may roll.
+        """Whether the leader epochs must be flushed before the log may roll.
 
         A power loss may take the old segment and spare the new one. A leader that did not know the
         epochs in that gap would make its followers truncate them.
@@ -465,6 +465,7 @@ class Log:
         """Start a segment at the log end, or at `first_offset` if that is higher.
 
         Returns False if the empty active segment already starts there. Raises DiskError on failure.
+        It waits for the disk if the log `needs_epoch_save`.
         """
         base_offset = max(first_offset, self.log_end_offset)
         active = self.segments.active
@@ -473,6 +474,8 @@ class Log:
             return False
         # After DiskFull it may be tried again, whether the segment has been begun or not.
         with self.offline_after_error(but_disk_full=True):
+            if self.needs_epoch_save:
+                self.epochs.flush(self.log_end_offset)
             self.checkpoint_queue[self] = None
             self.directory.roll(self.segments, base_offset, self.config, now_ms)
             producers = self.producers
@@ -483,13 +486,8 @@ class Log:
         return True
 
     def roll_for(self, due: RollDue) -> None:
-        """Start the segment that an append has just asked for. Raises DiskError on failure.
-
-        It waits for the disk if the log `needs_epoch_save`.
-        """
+        """Start the segment that an append has just asked for. Raises DiskError on failure."""
         try:
-            if self.needs_epoch_save:
-                self.with_descriptors(partial(self.epochs.flush, self.log_end_offset))
             self.with_descriptors(partial(self.roll, self.now_ms, first_offset=due.base_offset))
         except DiskFull:
             raise  # it may be tried again

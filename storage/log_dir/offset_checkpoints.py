@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import logging
 import threading
-from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -26,7 +25,8 @@ from kbroker.storage.checkpoint.checkpoint_files import (
     read_offsets,
     write_offsets,
 )
-from kbroker.storage.errors import CorruptFile, DiskFull
+from kbroker.storage.checkpoint.leader_epoch_cache import write_if_possible
+from kbroker.storage.errors import CorruptFile
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -152,7 +152,7 @@ class OffsetCheckpoints:
             *self._log_start_offsets.writes(),
             *self._recovery_points.writes(),
             *self._cleaned_ends.writes(),
-            *(partial(_write_epochs, write) for write in epoch_writes if write is not None),
+            *(partial(write_if_possible, write) for write in epoch_writes if write is not None),
         ]
 
     def high_watermark_writes(self) -> list[Callable[[], None]]:
@@ -205,12 +205,6 @@ class OffsetCheckpoints:
 
     def _has_directory(self, key: Partition) -> bool:
         return self._logs.holds(*key) or self._futures.holds(*key)
-
-
-def _write_epochs(write: Callable[[], None]) -> None:
-    # The log may have been deleted or moved meanwhile. Its next flush writes them too.
-    with suppress(FileNotFoundError, DiskFull):
-        write()
 
 
 class _OffsetCheckpoint:

@@ -345,5 +345,8 @@ KEPT = {
     "a full log directory took a replica in another one offline": replace(
         EMPTIED_UNOPENED, seed=7, faults=EMPTIED_UNOPENED.all_faults, release="4.4"
     ),
+    "retention rolled a segment before its leader epoch was saved": (
+        LongStorm(67428899).with_drawn_features()
+    ),
     "the operator overlooked an emptied leader that had never opened its replica": EMPTIED_UNOPENED,
 }

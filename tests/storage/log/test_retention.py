@@ -1,15 +1,17 @@
 from __future__ import annotations
 
+import errno
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import pytest
 
 from kbroker.storage import file_names
+from kbroker.storage.checkpoint.checkpoint_files import read_leader_epochs
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import DiskError
 from kbroker.storage.log.lifecycle import close
-from kbroker.storage.log.retention import delete_old_segments
+from kbroker.storage.log.retention import delete_old_segments, retention
 from kbroker.storage.log.truncation import increment_log_start_offset
 from tests.kit.open_files import open_descriptors
 from tests.storage.logs import (
@@ -60,6 +62,51 @@ def test_an_expired_active_segment_is_rolled_and_deleted() -> None:
     assert (log.log_start_offset, log.log_end_offset) == (1, 1)
     assert delete_old_segments(log, 10**12) == 0
     assert append(log).first_offset == 1
+
+
+def with_unsaved_epochs(disk):
+    """Return a log with two expired segments, the second of which has a new leader epoch."""
+    log = open_at(disk, replace(PAIRS, retention_ms=1000))
+    for epoch in (0, 0, 1):
+        append(log, timestamp=1, leader_epoch=epoch)
+    assert log.needs_epoch_save
+    return log
+
+
+def test_retention_saves_the_leader_epochs_in_a_step_before_it_rolls():
+    """A power loss may take the old segment, spare the new one, and undo the deletion."""
+    disk = new_disk()
+    log = with_unsaved_epochs(disk)
+    next(retention(log, 5000))()
+    assert base_offsets(log) == [0, 2]
+    assert read_leader_epochs(disk, log.epochs.path) == [(0, 0), (1, 2)]
+
+
+def test_retention_keeps_only_the_active_segment_while_a_full_disk_refuses_its_epochs():
+    disk = new_disk()
+    log = with_unsaved_epochs(disk)
+    disk.fail_next("rename", errno.ENOSPC, "leader-epoch-checkpoint")
+    assert delete_old_segments(log, 5000) == 1
+    assert base_offsets(log) == [2]
+    assert delete_old_segments(log, 5000) == 1
+    assert base_offsets(log) == [3]
+
+
+def test_retention_keeps_a_record_that_is_appended_while_it_saves_the_epochs():
+    log = with_unsaved_epochs(new_disk())
+    steps = retention(log, 5000)
+    next(steps)()
+    append(log, timestamp=5000, leader_epoch=1)
+    for step in steps:
+        step()
+    assert (base_offsets(log), log.log_start_offset) == ([2], 2)
+
+
+def test_any_roll_first_saves_the_leader_epochs():
+    disk = new_disk()
+    log = with_unsaved_epochs(disk)
+    log.roll(NOW_MS)
+    assert read_leader_epochs(disk, log.epochs.path) == [(0, 0), (1, 2)]
 
 
 def test_retention_uses_the_file_time_of_a_segment_without_timestamps() -> None:
