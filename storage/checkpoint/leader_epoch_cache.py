@@ -46,7 +46,7 @@ class EpochEndOffset(NamedTuple):
     end_offset: int
 
 
-def write_if_possible(write: Callable[[], None]) -> None:
+def write_if_possible(write: Callable[[], object]) -> None:
     """Run a write of `begin_flush`, but leave the file stale if the disk is full."""
     # The log may have been deleted or moved meanwhile. Its next flush writes the epochs too.
     with suppress(FileNotFoundError, DiskFull):
@@ -66,6 +66,7 @@ class LeaderEpochCache:
         self._stored = [] if is_new else read_leader_epochs(disk, self._path)
         self._changes = self._written = 0  # numbers of the last requested and completed writes
         self._writing = threading.Lock()
+        self._is_discarded = False
         # Set by a log until it has compared these epochs with its last batch.
         self.verify: Callable[[], None] | None = None
         for epoch, start_offset in self._stored:
@@ -250,6 +251,10 @@ class LeaderEpochCache:
         """Update the path after the partition's directory was renamed."""
         self._path = f"{directory}/{LEADER_EPOCH_CHECKPOINT}"
 
+    def discard(self) -> None:
+        """Skip the writes that have not begun, since a new log may soon have this path."""
+        self._is_discarded = True
+
     def _write(self) -> None:
         self.begin_write()()
 
@@ -263,6 +268,6 @@ class LeaderEpochCache:
 
     def _write_entries(self, entries: list[tuple[int, int]], changes: int) -> None:
         with self._writing:
-            if changes > self._written:
+            if changes > self._written and not self._is_discarded:
                 write_leader_epochs(self._disk, self._path, entries)
                 self._stored, self._written = entries, changes

@@ -112,6 +112,7 @@ def delete(log: Log, now_ms: int, unique: bytes) -> None:
         segment.release()
     with suppress(FileNotFoundError):  # already removed
         log.directory.discard(_deleted_name(log, unique), now_ms + log.config.file_delete_delay_ms)
+    log.epochs.discard()
     log.offline_error = DiskError(log.directory.log_dir, f"{log.topic}-{log.partition} was deleted")
 
 

@@ -75,7 +75,10 @@ def retention(
                 outlived = _outlived(log, rule(log, now_ms), limit)[: len(outlived)]
             if _must_save_epochs(log, outlived):
                 write = log.epochs.begin_flush(log.log_end_offset)
-                if write and not (yield from _unchanged_by(log, partial(write_if_possible, write))):
+                assert write is not None, f"{log} has unsaved epochs, but nothing to write"
+                # Only the deletion can free the space that this takes.
+                save = partial(write_if_possible, partial(log.spend_reserve_on, write))
+                if not (yield from _unchanged_by(log, save)):
                     return
                 outlived = _outlived(log, rule(log, now_ms), limit)[: len(outlived)]
             if _must_save_epochs(log, outlived):

@@ -9,10 +9,11 @@ import pytest
 from kbroker.storage import file_names
 from kbroker.storage.checkpoint.checkpoint_files import read_leader_epochs
 from kbroker.storage.disk.os_disk import OsDisk
+from kbroker.storage.disk.reserved_space import Reserve
 from kbroker.storage.errors import DiskError
-from kbroker.storage.log.lifecycle import close
+from kbroker.storage.log.lifecycle import close, delete
 from kbroker.storage.log.retention import delete_old_segments, retention
-from kbroker.storage.log.truncation import increment_log_start_offset
+from kbroker.storage.log.truncation import increment_log_start_offset, truncate_to
 from tests.kit.open_files import open_descriptors
 from tests.storage.logs import (
     DIRECTORY,
@@ -100,6 +101,66 @@ def test_retention_keeps_a_record_that_is_appended_while_it_saves_the_epochs():
     for step in steps:
         step()
     assert (base_offsets(log), log.log_start_offset) == ([2], 2)
+
+
+def test_retention_spends_the_reserve_of_a_full_disk_on_the_epochs_of_its_only_segment():
+    disk = new_disk()
+    log = open_at(disk, replace(PAIRS, retention_ms=1000))
+    for epoch in (0, 1):
+        append(log, timestamp=1, leader_epoch=epoch)
+    reserve = Reserve(disk, "/data")
+    disk.limit("/data", 1 << 24)
+    reserve.begin(1 << 16)
+    reserve.fill()
+    log.spend_reserve_on = reserve.spend_on
+    disk.limit("/data", disk.used())
+    assert delete_old_segments(log, 5000) == 1
+
+
+def test_retention_that_needs_no_roll_does_not_save_the_epochs():
+    log = with_unsaved_epochs(new_disk())
+    append(log, timestamp=5000, leader_epoch=1)
+    assert list(retention(log, 5000)) == []
+    assert log.log_start_offset == 2
+
+
+def test_retention_stops_if_the_log_is_truncated_while_it_saves_the_epochs():
+    log = with_unsaved_epochs(new_disk())
+    steps = retention(log, 5000)
+    next(steps)()
+    truncate_to(log, 2, NOW_MS)
+    append(log, timestamp=1, leader_epoch=2)
+    assert list(steps) == []
+    assert log.log_start_offset == 0
+
+
+def test_a_late_write_of_the_epochs_does_not_reach_a_log_that_was_created_again():
+    disk = new_disk()
+    log = with_unsaved_epochs(disk)
+    steps = retention(log, 5000)
+    save = next(steps)
+    delete(log, NOW_MS, bytes(16))
+    successor = open_at(disk)
+    save()
+    assert list(steps) == []
+    assert read_leader_epochs(disk, successor.epochs.path) == []
+
+
+def test_a_late_write_of_the_epochs_is_no_error_if_the_directory_is_gone():
+    disk = new_disk()
+    save = next(retention(with_unsaved_epochs(disk), 5000))
+    disk.rename(DIRECTORY, f"{DIRECTORY}-moved")
+    save()
+    assert not disk.exists(DIRECTORY)
+
+
+def test_a_disk_error_in_saving_the_epochs_takes_the_log_offline():
+    disk = new_disk()
+    log = with_unsaved_epochs(disk)
+    disk.fail_next("rename", errno.EIO, "leader-epoch-checkpoint")
+    with pytest.raises(DiskError):
+        delete_old_segments(log, 5000)
+    assert log.is_offline
 
 
 def test_any_roll_first_saves_the_leader_epochs():
