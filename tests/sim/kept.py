@@ -348,5 +348,8 @@ KEPT = {
     "retention rolled a segment before its leader epoch was saved": (
         LongStorm(67428899).with_drawn_features()
     ),
+    "a member that had never joined left a group that did not exist yet": ConsumerStorm(
+        379854984, features=(DEFAULT_SYNC, RANDOM_TURNS)
+    ),
     "the operator overlooked an emptied leader that had never opened its replica": EMPTIED_UNOPENED,
 }

@@ -201,7 +201,8 @@ class Member:
             if self.owned and (self.conflict or self._rng.random() < 0.3):
                 await self._commit(coordinator)
             self.owned = {index: self.owned[index] for index in assigned}
-        if self._rng.random() < 0.6:
+        # On a slow link, its life can end before it joins, and the group may not exist yet.
+        if self._rng.random() < 0.6 and self._epoch > 0:
             self.owned, self._epoch = {}, -1
             await self._heartbeat(coordinator)
 
