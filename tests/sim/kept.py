@@ -351,5 +351,8 @@ KEPT = {
     "a member that had never joined left a group that did not exist yet": ConsumerStorm(
         379854984, features=(DEFAULT_SYNC, RANDOM_TURNS)
     ),
+    "side files were damaged while a replica had the file of an unfinished copy": (
+        LongStorm(4229375229).with_drawn_features()
+    ),
     "the operator overlooked an emptied leader that had never opened its replica": EMPTIED_UNOPENED,
 }

@@ -10,11 +10,15 @@ OFFSET = r"\d{20}"
 
 
 class Kind(NamedTuple):
-    """A kind of file. With `may_refuse`, a broker may respond to damage by naming the file."""
+    """A kind of file. With `may_refuse`, a broker may respond to damage by naming the file.
+
+    With `only_in_storms`, no fixed history has such a file, so only the simulation damages it.
+    """
 
     pattern: str
     entry_bytes: int = 1
     may_refuse: bool = False
+    only_in_storms: bool = False
 
 
 OF_A_LOG = {
@@ -32,6 +36,7 @@ KINDS = {
         ".aborts": Kind(rf"{OFFSET}\.aborts"),
         ".producers": Kind(rf"{OFFSET}\.producers"),
         "kbroker.gaps": Kind(r"kbroker\.gaps"),
+        "kbroker.copy": Kind(r"kbroker\.copy-\d+", only_in_storms=True),
         "leftover": Kind(r".*\.(deleted|cleaned|tmp)|aside-.*|kbroker\.merged"),
     },
     "metadata": {

@@ -32,14 +32,19 @@ QUICK = {
     ("alone", "kill", "partition", ".snapshot"),
     ("alone", "stop", "top", "log-start-offset-checkpoint"),
 }
+IN_HISTORIES = [
+    (place, key)
+    for place, kinds in KINDS.items()
+    for key, kind in kinds.items()
+    if not kind.only_in_storms
+]
 CASES = [
     pytest.param(
         *case, is_singly, marks=() if case in QUICK and not is_singly else pytest.mark.full
     )
     for role in NODES
     for ending in ENDINGS
-    for place, kinds in KINDS.items()
-    for key in kinds
+    for place, key in IN_HISTORIES
     # The release decides only whether there is a bootstrap.checkpoint.
     if (role == "alone as 3.9") == (key == "bootstrap.checkpoint")
     if NODES[role] > 1 or key != "kbroker.committed"  # a node that is alone does not write it
@@ -92,8 +97,7 @@ def test_the_list_has_every_kind_of_file_that_a_broker_writes_and_no_other():
         for ending in ENDINGS:
             past = history(role, ending)
             written |= past.created | past.files[0].keys()
-    listed = {(place, key) for place, kinds in KINDS.items() for key in kinds}
-    assert set(map(kind_of, written)) - {None} == listed
+    assert set(map(kind_of, written)) - {None} == set(IN_HISTORIES)
 
 
 def _variants(files, place, key, older, *, is_singly):
