@@ -73,9 +73,10 @@ def _successors(image: MetadataImage, partition: PartitionImage, broker_id: int)
         for each in partition.replicas
         if each != broker_id
         and each not in partition.emptied
-        and each in image.brokers
         and (undecided is None or each in undecided)
     ]
+    # An unregistered broker is probably gone, but may still return with the only records.
+    candidates = [each for each in candidates if each in image.brokers] or candidates
     left_at = dict(partition.left_isr)
 
     def rank(replica: int) -> tuple[bool, int, bool]:

@@ -14,7 +14,7 @@ from .faults.features import (
     OPERATOR,
     RANDOM_TURNS,
 )
-from .faults.mistakes import EMPTY_VOLUME, REMOVED_LOG
+from .faults.mistakes import EMPTY_VOLUME, NEW_DISKS, REMOVED_LOG, UNREGISTERED
 from .storms.aimed_storm import AimedStorm
 from .storms.consumer_storm import ConsumerStorm
 from .storms.long_storm import LongStorm
@@ -353,6 +353,14 @@ KEPT = {
     ),
     "side files were damaged while a replica had the file of an unfinished copy": (
         LongStorm(4229375229).with_drawn_features()
+    ),
+    "an emptied replica led while the only one with records was unregistered": RecordStorm(
+        2803839108,
+        (Fault(5.348, UNREGISTERED, 2.223, 2), Fault(6.32, NEW_DISKS, 3.085, 2)),
+        nodes=3,
+        release="3.9",
+        features=(MISTAKES, BUSY_STARTS, DEFAULT_SYNC, RANDOM_TURNS),
+        clients=("topic changes", "transactions"),
     ),
     "the operator overlooked an emptied leader that had never opened its replica": EMPTIED_UNOPENED,
 }

@@ -9,8 +9,10 @@ from kbroker.controller.image.parts import (
     NO_LEADER,
     LeaderRecovery,
 )
+from kbroker.controller.state.brokers import decide_unregister_broker
 from kbroker.controller.state.elect_leaders import elect
 from kbroker.controller.state.elections import Election
+from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 from tests.controller.parts import LEVELS, SCHEMA, Cluster, topic
 
 from .assigning import assign
@@ -97,6 +99,37 @@ def test_a_replica_with_an_empty_disk_is_elected_once_all_replicas_are_empty(elr
     for broker_id in (1, 2, 3):
         restart_empty(cluster, broker_id)
     assert partition.leader == 3
+
+
+def unregister(cluster, broker_id):
+    request = UnregisterBrokerRequest(broker_id=broker_id)
+    cluster.commit(decide_unregister_broker(cluster.context(), request).records)
+
+
+@pytest.mark.parametrize("elr", [0, 1])
+def test_a_registered_replica_with_data_is_preferred_to_a_better_unregistered_one(elr):
+    cluster, partition = stopped(elr)
+    unregister(cluster, 3)
+    restart_empty(cluster, 1)
+    cluster.heartbeat(2)
+    assert partition.leader == 2
+
+
+@pytest.mark.parametrize("elr", [0, 1])
+@pytest.mark.parametrize("returns", [False, True])
+def test_an_empty_replica_waits_for_an_unregistered_one_until_an_unclean_election(elr, returns):
+    cluster, partition = stopped(elr)
+    for broker_id in (2, 3):
+        unregister(cluster, broker_id)
+    restart_empty(cluster, 1)
+    assert partition.leader == NO_LEADER
+    if returns:
+        cluster.register(3, incarnation=2)
+        cluster.heartbeat(3)
+    else:
+        image = cluster.image
+        cluster.commit([elect(image, SCHEMA, image.topics["t"], 0, Election.UNCLEAN)])
+    assert partition.leader == (3 if returns else 1)
 
 
 @pytest.mark.parametrize("leader", [1, 2])
