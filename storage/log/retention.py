@@ -73,9 +73,9 @@ def retention(
                 if not (yield from _verify_ages(log, outlived)):
                     return
                 outlived = _outlived(log, rule(log, now_ms), limit)[: len(outlived)]
-            if _must_save_epochs(log, outlived):
-                write = log.epochs.begin_flush(log.log_end_offset)
-                assert write is not None, f"{log} has unsaved epochs, but nothing to write"
+            if _must_save_epochs(log, outlived) and (
+                write := log.epochs.begin_flush(log.log_end_offset)
+            ):
                 # Only the deletion can free the space that this takes.
                 save = partial(write_if_possible, partial(log.spend_reserve_on, write))
                 if not (yield from _unchanged_by(log, save)):

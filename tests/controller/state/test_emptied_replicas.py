@@ -2,6 +2,7 @@
 
 import pytest
 
+from kbroker.compat.kit import request_for
 from kbroker.controller.features import ELIGIBLE_LEADER_REPLICAS
 from kbroker.controller.image.parts import (
     DAMAGED_DIRECTORY,
@@ -12,6 +13,8 @@ from kbroker.controller.image.parts import (
 from kbroker.controller.state.brokers import decide_unregister_broker
 from kbroker.controller.state.elect_leaders import elect
 from kbroker.controller.state.elections import Election
+from kbroker.controller.state.reassignments import decide_alter_partition_reassignments
+from kbroker.turns.steps import at_once
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 from tests.controller.parts import LEVELS, SCHEMA, Cluster, topic
 
@@ -130,6 +133,50 @@ def test_an_empty_replica_waits_for_an_unregistered_one_until_an_unclean_electio
         image = cluster.image
         cluster.commit([elect(image, SCHEMA, image.topics["t"], 0, Election.UNCLEAN)])
     assert partition.leader == (3 if returns else 1)
+
+
+@pytest.mark.parametrize("elr", [0, 1])
+def test_after_a_snapshot_none_of_several_unregistered_replicas_is_guessed(elr):
+    cluster, partition = stopped(elr)
+    for broker_id in (2, 3):
+        unregister(cluster, broker_id)
+    forget_history(partition)
+    restart_empty(cluster, 1)
+    for broker_id in (2, 3):
+        cluster.register(broker_id, incarnation=2)
+        cluster.heartbeat(broker_id)
+    assert partition.leader == NO_LEADER
+
+
+@pytest.mark.parametrize("elr", [0, 1])
+def test_a_registered_empty_replica_is_not_preferred_to_an_unregistered_one(elr):
+    cluster, partition = stopped(elr)
+    unregister(cluster, 3)
+    for broker_id in (2, 1):
+        restart_empty(cluster, broker_id)
+    assert partition.leader == NO_LEADER
+    cluster.register(3, incarnation=2)
+    cluster.heartbeat(3)
+    assert partition.leader == 3
+
+
+@pytest.mark.parametrize("elr", [0, 1])
+def test_a_replica_that_is_being_added_is_not_preferred_to_an_unregistered_one(elr):
+    cluster = Cluster(brokers=3, levels={**LEVELS.fresh, ELIGIBLE_LEADER_REPLICAS: elr})
+    cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2])]))
+    for broker_id in (2, 1):
+        cluster.heartbeat(broker_id, want_fence=True)
+    unregister(cluster, 2)
+    request = request_for.reassign("t", {0: [1, 3]})
+    cluster.commit(
+        at_once(decide_alter_partition_reassignments(cluster.context(), request)).records
+    )
+    restart_empty(cluster, 1)
+    partition = cluster.image.topics["t"].partitions[0]
+    assert (partition.leader, partition.adding_replicas) == (NO_LEADER, [3])
+    cluster.register(2, incarnation=2)
+    cluster.heartbeat(2)
+    assert partition.leader == 2
 
 
 @pytest.mark.parametrize("leader", [1, 2])
