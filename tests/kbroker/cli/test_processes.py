@@ -124,10 +124,11 @@ def test_further_signals_cost_a_command_neither_its_status_nor_its_report(
 @needs_posix("SIGTERM from another program")
 def test_kbroker_run_forwards_a_signal_to_its_command(tmp_path: Path) -> None:
     script = (
-        "import os, signal, sys\n"
+        "import os, signal, sys, time\n"
         "signal.signal(signal.SIGTERM, lambda *_: sys.exit(3))\n"
         "print(os.environ['KAFKA_BOOTSTRAP_SERVERS'], flush=True)\n"
-        "signal.pause()\n"
+        # Python may not handle a signal that arrives during `print` until a sleep has ended.
+        "for _ in range(2400): time.sleep(0.05)\n"
     )
     process = kbroker("run", "--", sys.executable, "-c", script, temporary=tmp_path)
     assert process.stdout is not None

@@ -228,7 +228,8 @@ from kbroker.testing import broker
 def test_it(kafka):
     with broker(settings={"log.dirs": "kept"}):
         print("up", flush=True)
-        time.sleep(600)
+        for _ in range(12000):  # a Ctrl-C during `print` may be handled only after a sleep
+            time.sleep(0.05)
 """
 
 
