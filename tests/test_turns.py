@@ -43,9 +43,10 @@ async def found(work: Callable[[], object], *, code="work()") -> str:
 
 
 def compute(cpu_s: float) -> None:
-    end = user_time() + cpu_s
-    while user_time() < end:
-        sum(range(1000))
+    # One clock after the other: a thread that keeps asking for its exact time can miss all ticks.
+    for clock, end in [(each, each() + cpu_s) for each in (user_time, time.thread_time)]:
+        while clock() < end:
+            sum(range(1000))
 
 
 def keep_the_kernel_busy(cpu_s: float) -> None:
@@ -72,6 +73,11 @@ async def test_the_steps_of_one_turn_add_up(mock_clock):
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has a clock for user mode")
 async def test_time_that_a_turn_spends_in_the_kernel_is_not_reported() -> None:
     assert await found(lambda: keep_the_kernel_busy(TURN_S_MAX * 2)) == ""
+
+
+async def test_a_turn_is_not_charged_more_ticks_than_its_thread_ran(monkeypatch):
+    monkeypatch.setattr("tests.turns.user_time", lambda: 10 * time.thread_time())
+    assert await found(lambda: keep_the_kernel_busy(TURN_S_MAX / 4)) == ""
 
 
 @pytest.mark.parametrize("name", ["slow_import", "test_slow_import"])  # pytest loads the second

@@ -138,19 +138,25 @@ class Turns(trio.abc.Instrument):
             turn = self._turn
             turn.task = task
             turn.excused_s = 0.0
-            self._started.wall, self._started.cpu = time.perf_counter(), user_time()
+            started = self._started
+            started.wall, started.user = time.perf_counter(), user_time()
+            started.thread = time.thread_time()
 
     def after_task_step(self, task: trio.lowlevel.Task) -> None:
         turn = self._turn
         if turn.task is None:
             return
         turn.task = None
-        cpu_s = user_time() - self._started.cpu - turn.excused_s
-        wall_s = time.perf_counter() - self._started.wall - turn.excused_s
+        started = self._started
+        thread_s = time.thread_time() - started.thread
+        # On a busy core, a thread is charged whole ticks of which others used a part.
+        cpu_s = min(user_time() - started.user - turn.excused_s, thread_s)
+        wall_s = time.perf_counter() - started.wall - turn.excused_s
         if cpu_s > TURN_S_MAX * slowness(cpu_s) or (WALL and wall_s > TURN_S_MAX):
             self.faults.append(
                 f"{task.name}: a turn of {cpu_s * 1000:.0f} ms of CPU time and "
-                f"{wall_s * 1000:.0f} ms in all"
+                f"{wall_s * 1000:.0f} ms in all, without {turn.excused_s * 1000:.0f} ms for "
+                f"imports and garbage collection; its thread ran for {thread_s * 1000:.0f} ms"
             )
 
     def waits(self, what: str) -> None:
