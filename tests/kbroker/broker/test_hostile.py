@@ -29,7 +29,7 @@ from kbroker.wire.messages.produce import ProduceRequest
 from tests.kbroker.broker.hostile_requests import Hostile
 from tests.kit.seeds import slow_after_first
 from tests.kit.streams import next_frame
-from tests.sim.simulator.broker import Machine
+from tests.sim.simulator.broker import Caller, Machine
 from tests.sim.simulator.clock import patient_clock
 
 if TYPE_CHECKING:
@@ -78,6 +78,8 @@ class World:
             metadata = await client.call(MetadataRequest(topics=None), MetadataResponse)
             self.hostile = Hostile(self.rng, [topic.topic_id for topic in metadata.topics])
             yield
+            # A request may have lowered max.connections, which closes the first connection.
+            client = Caller(await self.connect())
             assert (await client.call(MetadataRequest(topics=[]), MetadataResponse)).brokers
 
     async def connect(self) -> MemoryStream:
