@@ -77,14 +77,12 @@ def _successors(image: MetadataImage, partition: PartitionImage, broker_id: int)
     ]
     left_at = dict(partition.left_isr)
     were_in_sync = {*partition.isr, *partition.elr, *left_at}
-    # An unregistered broker is probably gone, but may still return with the only records.
-    registered = [each for each in candidates if each in image.brokers]
-    if any(each in were_in_sync or each not in partition.adding_replicas for each in registered):
-        candidates = registered
 
-    def rank(replica: int) -> tuple[bool, int, bool]:
+    def rank(replica: int) -> tuple[bool, int, bool, bool]:
         is_eligible = replica in partition.isr or replica in partition.elr
-        return is_eligible, left_at.get(replica, -1), image.is_active(replica)
+        # Registration only breaks a tie: an unregistered broker may return with the most records.
+        is_registered = replica in image.brokers
+        return is_eligible, left_at.get(replica, -1), image.is_active(replica), is_registered
 
     known = [each for each in candidates if each in were_in_sync]
     return [max(known, key=rank)] if known else candidates

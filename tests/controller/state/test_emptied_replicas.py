@@ -16,7 +16,7 @@ from kbroker.controller.state.elections import Election
 from kbroker.controller.state.reassignments import decide_alter_partition_reassignments
 from kbroker.turns.steps import at_once
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
-from tests.controller.parts import LEVELS, SCHEMA, Cluster, topic
+from tests.controller.parts import LEVELS, SCHEMA, Cluster, change, topic
 
 from .assigning import assign
 
@@ -109,13 +109,85 @@ def unregister(cluster, broker_id):
     cluster.commit(decide_unregister_broker(cluster.context(), request).records)
 
 
+def reassign(cluster, replicas):
+    request = request_for.reassign("t", {0: replicas})
+    decided = at_once(decide_alter_partition_reassignments(cluster.context(), request))
+    assert not decided.response.responses[0].partitions[0].error_code
+    cluster.commit(decided.records)
+
+
+def come_back(cluster, broker_id):
+    cluster.register(broker_id, incarnation=2)
+    cluster.heartbeat(broker_id)
+
+
 @pytest.mark.parametrize("elr", [0, 1])
-def test_a_registered_replica_with_data_is_preferred_to_a_better_unregistered_one(elr):
-    cluster, partition = stopped(elr)
+@pytest.mark.parametrize("min_isr", ["1", "2"])
+@pytest.mark.parametrize("was_in_sync", [False, True])
+def test_a_partition_waits_for_the_best_replica_even_if_it_is_unregistered(
+    elr, min_isr, was_in_sync
+):
+    cluster = Cluster(brokers=3, levels={**LEVELS.fresh, ELIGIBLE_LEADER_REPLICAS: elr})
+    cluster.heartbeat(2, want_fence=not was_in_sync)
+    configs = {"min.insync.replicas": min_isr}
+    cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2, 3])], configs=configs))
+    for broker_id in (2, 3, 1):
+        cluster.heartbeat(broker_id, want_fence=True)
     unregister(cluster, 3)
     restart_empty(cluster, 1)
     cluster.heartbeat(2)
+    partition = cluster.image.topics["t"].partitions[0]
+    assert partition.leader == NO_LEADER
+    come_back(cluster, 3)
+    assert partition.leader == 3
+
+
+@pytest.mark.parametrize("elr", [0, 1])
+def test_of_two_replicas_that_left_the_isr_together_the_registered_one_is_awaited(elr):
+    cluster = Cluster(brokers=3, levels={**LEVELS.fresh, ELIGIBLE_LEADER_REPLICAS: elr})
+    cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2, 3])]))
+    change(cluster, 0, 1, [1])
+    for broker_id in (2, 3, 1):
+        cluster.heartbeat(broker_id, want_fence=True)
+    unregister(cluster, 2)
+    restart_empty(cluster, 1)
+    cluster.heartbeat(3)
+    assert cluster.image.topics["t"].partitions[0].leader == 3
+
+
+@pytest.mark.parametrize("elr", [0, 1])
+def test_the_manuals_steps_elect_the_second_best_replica_if_the_best_is_gone_for_good(elr):
+    cluster, partition = stopped(elr)
+    unregister(cluster, 3)
+    restart_empty(cluster, 1)
+    reassign(cluster, [2, 1])
+    cluster.heartbeat(2)
+    assert partition.leader == NO_LEADER
+    image = cluster.image
+    cluster.commit([elect(image, SCHEMA, image.topics["t"], 0, Election.UNCLEAN)])
     assert partition.leader == 2
+
+
+@pytest.mark.parametrize("elr", [0, 1])
+def test_after_a_snapshot_a_registered_replica_is_not_guessed_to_have_records(elr):
+    cluster, partition = stopped(elr)
+    unregister(cluster, 3)
+    restart_empty(cluster, 2)
+    forget_history(partition)
+    restart_empty(cluster, 1)
+    assert partition.leader == NO_LEADER
+
+
+def test_after_a_snapshot_a_member_of_the_elr_is_the_successor():
+    cluster = Cluster(brokers=3)
+    configs = {"min.insync.replicas": "2"}
+    cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2, 3])], configs=configs))
+    for broker_id in (2, 3, 1):
+        cluster.heartbeat(broker_id, want_fence=True)
+    partition = cluster.image.topics["t"].partitions[0]
+    forget_history(partition)
+    restart_empty(cluster, 1)
+    assert partition.last_known_elr == [3]
 
 
 @pytest.mark.parametrize("elr", [0, 1])
@@ -127,8 +199,7 @@ def test_an_empty_replica_waits_for_an_unregistered_one_until_an_unclean_electio
     restart_empty(cluster, 1)
     assert partition.leader == NO_LEADER
     if returns:
-        cluster.register(3, incarnation=2)
-        cluster.heartbeat(3)
+        come_back(cluster, 3)
     else:
         image = cluster.image
         cluster.commit([elect(image, SCHEMA, image.topics["t"], 0, Election.UNCLEAN)])
@@ -143,8 +214,7 @@ def test_after_a_snapshot_none_of_several_unregistered_replicas_is_guessed(elr):
     forget_history(partition)
     restart_empty(cluster, 1)
     for broker_id in (2, 3):
-        cluster.register(broker_id, incarnation=2)
-        cluster.heartbeat(broker_id)
+        come_back(cluster, broker_id)
     assert partition.leader == NO_LEADER
 
 
@@ -155,27 +225,24 @@ def test_a_registered_empty_replica_is_not_preferred_to_an_unregistered_one(elr)
     for broker_id in (2, 1):
         restart_empty(cluster, broker_id)
     assert partition.leader == NO_LEADER
-    cluster.register(3, incarnation=2)
-    cluster.heartbeat(3)
+    come_back(cluster, 3)
     assert partition.leader == 3
 
 
 @pytest.mark.parametrize("elr", [0, 1])
-def test_a_replica_that_is_being_added_is_not_preferred_to_an_unregistered_one(elr):
-    cluster = Cluster(brokers=3, levels={**LEVELS.fresh, ELIGIBLE_LEADER_REPLICAS: elr})
+@pytest.mark.parametrize("targets", [[[1, 3]], [[1, 3], [1, 3, 4]]])
+def test_a_replica_that_is_being_added_is_not_preferred_to_an_unregistered_one(elr, targets):
+    cluster = Cluster(brokers=4, levels={**LEVELS.fresh, ELIGIBLE_LEADER_REPLICAS: elr})
     cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2])]))
     for broker_id in (2, 1):
         cluster.heartbeat(broker_id, want_fence=True)
     unregister(cluster, 2)
-    request = request_for.reassign("t", {0: [1, 3]})
-    cluster.commit(
-        at_once(decide_alter_partition_reassignments(cluster.context(), request)).records
-    )
+    for replicas in targets:
+        reassign(cluster, replicas)
     restart_empty(cluster, 1)
     partition = cluster.image.topics["t"].partitions[0]
-    assert (partition.leader, partition.adding_replicas) == (NO_LEADER, [3])
-    cluster.register(2, incarnation=2)
-    cluster.heartbeat(2)
+    assert (partition.leader, partition.adding_replicas) == (NO_LEADER, targets[-1][-1:])
+    come_back(cluster, 2)
     assert partition.leader == 2
 
 

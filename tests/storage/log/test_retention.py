@@ -93,6 +93,19 @@ def test_retention_keeps_only_the_active_segment_while_a_full_disk_refuses_its_e
     assert base_offsets(log) == [3]
 
 
+def test_retention_goes_on_if_a_thread_saves_the_epochs_after_its_check(monkeypatch):
+    log = with_unsaved_epochs(new_disk())
+    begin_flush = type(log.epochs).begin_flush
+    write = log.epochs.begin_flush(log.log_end_offset)
+
+    def after_the_thread(epochs, end_offset):
+        write()
+        return begin_flush(epochs, end_offset)
+
+    monkeypatch.setattr(type(log.epochs), "begin_flush", after_the_thread)
+    assert delete_old_segments(log, 5000) == 2
+
+
 def test_retention_keeps_a_record_that_is_appended_while_it_saves_the_epochs():
     log = with_unsaved_epochs(new_disk())
     steps = retention(log, 5000)
