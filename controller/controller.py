@@ -186,6 +186,17 @@ class Controller:
         return 2 * connected > len(node.voters)
 
     @property
+    def follows_metadata(self) -> bool:
+        """Whether this node has the quorum, and has applied what was committed while it had not."""
+        driver = self._driver
+        if not self.has_quorum or driver.is_stalled:
+            return False
+        if driver.node.is_leader:
+            return driver.has_caught_up
+        end_offset = driver.node.catch_up_end
+        return end_offset is not None and end_offset <= self._applier.applied_end
+
+    @property
     def has_outdated_leader(self) -> bool:
         """Whether the only voter is back in an epoch before that of this node's last record."""
         return self._driver.node.has_outdated_leader

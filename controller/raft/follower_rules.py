@@ -113,6 +113,9 @@ class FollowerRules:
         elif self._leader_check.admits(reply):
             self._follow(reply)
         self._hear(now_ms)
+        follower = self._role_state.follower
+        if follower.catch_up_end is None and reply.high_watermark >= 0:
+            follower.catch_up_end = reply.high_watermark
 
     def _follow(self, reply: FetchReply) -> None:
         if reply.snapshot is not None:
@@ -174,6 +177,7 @@ class FollowerRules:
         """
         is_first = not self._role_state.follower.has_lost_request
         self._role_state.follower.has_lost_request = True
+        self._role_state.follower.catch_up_end = None
         return is_first and not self._config.has_pre_vote
 
     def doubt(self, now_ms: int, turns: int = 0) -> None:

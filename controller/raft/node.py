@@ -155,6 +155,11 @@ class RaftNode:
         return self._log_state.committed_end
 
     @property
+    def catch_up_end(self) -> int | None:
+        """What the leader had committed when this follower last regained contact, if it has."""
+        return self._role_state.follower.catch_up_end
+
+    @property
     def has_outdated_leader(self) -> bool:
         """True while the only voter leads in an epoch before that of this node's last record."""
         return self._peers is not None and self._peers.leader_check.older_since_ms is not None

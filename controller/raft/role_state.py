@@ -43,6 +43,8 @@ class FollowerState:
         self.snapshot: PartialSnapshot | None = None
         self.is_described = False  # the leader has acknowledged this voter's UpdateVoter
         self.has_lost_request = False  # since the leader's last response
+        # The leader's first high watermark since the contact with it was last interrupted.
+        self.catch_up_end: int | None = None
         self.is_left = False  # the leader has said that it leads no more
         self.is_compared = False  # the log's last batch with the leader's, on `connection`
         self.connection: object = None

@@ -363,4 +363,14 @@ KEPT = {
         clients=("topic changes", "transactions"),
     ),
     "the operator overlooked an emptied leader that had never opened its replica": EMPTIED_UNOPENED,
+    "a coordinator that was fenced early told an old offset while it caught up": AimedStorm(
+        2526381409,
+        (
+            Fault(0.047, "marker", 2.717),
+            Fault(1.274, "ISR change", 2.717),
+            Fault(3.587, "commit", 3.981),
+        ),
+        release="3.9",
+        features=(AGE, BUSY_STARTS, RANDOM_TURNS),
+    ),
 }

@@ -108,11 +108,7 @@ def assemble(
             return connect
         return authentication.secure(connect, inter_broker_listener(config))
 
-    session = Session(
-        config.broker_session_timeout_ms,
-        clock,
-        lambda: controller.has_quorum and not controller.is_stalled,
-    )
+    session = Session(config.broker_session_timeout_ms, clock, lambda: controller.follows_metadata)
     registration = Registration(
         member.channel,
         config.node_id,

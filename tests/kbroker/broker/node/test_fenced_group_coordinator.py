@@ -23,6 +23,7 @@ from .transacting import calling
 GROUP = "group"
 SESSION_S = 9
 SETTINGS = {"broker.session.timeout.ms": str(SESSION_S * 1000)}
+SLOW_CATCH_UP = {"controller.quorum.fetch.max.bytes": "1", "offsets.commit.timeout.ms": "20"}
 CLOSED = "the connection is closed"
 
 
@@ -89,6 +90,30 @@ def test_a_coordinator_that_was_frozen_does_not_tell_an_old_offset():
         assert await fetch(cluster, OLD) == CLOSED
 
     run(story, more=SETTINGS)
+
+
+@pytest.mark.parametrize("release", [None, "3.9"])
+def test_a_coordinator_that_was_fenced_early_tells_no_old_offset_while_it_catches_up(release):
+    """Its session still lasts, and it hears the controller again, but gets one batch at a time."""
+
+    async def story(cluster):
+        await begin(cluster)
+        await trio.sleep(SESSION_S)
+        cluster.network.cut([OLD], [NEW, CONTROLLER])
+        for _ in range(3):  # each restart adds batches before the one that fences OLD
+            cluster.node(LEADER).kill()
+            cluster.node(LEADER).start()
+            await trio.sleep(0.3)
+        cluster.network.reset(OLD)
+        await commit(cluster, NEW, 20)
+        cluster.network.heal()
+        cluster.network.slow([OLD], [CONTROLLER], 0.1)
+        answers = set()
+        while replica(cluster, OLD, CONSUMER_OFFSETS).is_leader:
+            answers.add(await fetch(cluster, OLD))
+        assert answers - {ErrorCode.NOT_COORDINATOR} == {CLOSED}
+
+    run(story, release, SETTINGS | SLOW_CATCH_UP)
 
 
 def test_a_request_that_waits_while_the_coordinator_learns_of_its_successor_gets_no_error():
