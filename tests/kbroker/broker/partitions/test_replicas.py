@@ -252,7 +252,7 @@ class Replicas(RuleBasedStateMachine):
         node = self.nodes[node_id]
         asked, answer, partition = node.asked, node.answer, node.partition
         node.asked = node.answer = None
-        if asked is None or answer is None or partition is None:
+        if not node.is_up or asked is None or answer is None or partition is None:
             return
         if (partition.leader_id, partition.leader_epoch) != (asked.leader, asked.leader_epoch):
             return
@@ -324,6 +324,15 @@ class Replicas(RuleBasedStateMachine):
             if node.leads:
                 assert node.partition is not None
                 check_followers(node.partition)
+
+    @rule()
+    def leave_followers_behind(self) -> None:
+        """Let the ISR shrink, which the three separate steps do too rarely."""
+        for node_id in self.nodes:
+            self.produce(node_id)
+        self.wait(40)
+        for node_id in self.nodes:
+            self.alter(node_id, False)
 
     @rule(node_id=NODES)
     def fence(self, node_id: int) -> None:
