@@ -1,9 +1,9 @@
 """A broker's own view of its session with the controller: whether it may have been fenced.
 
 The controller fences a silent broker no earlier than a session timeout after the last heartbeat was
-sent. It fences one that has lost its connections sooner. That broker has lost the quorum, and
-must catch up with the metadata to learn that its partitions have moved. A broker whose full disk
-takes no more metadata never does.
+sent. It fences one that has lost its connections sooner. That broker notices within the quorum's
+fetch timeout, and must then catch up with the metadata to learn that its partitions have moved. A
+broker whose full disk takes no more metadata never does.
 
 Stalls count here, since the controller does not wait for a frozen process. So does the wall clock,
 since the monotonic one stands still while the machine sleeps.

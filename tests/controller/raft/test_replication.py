@@ -392,3 +392,19 @@ def test_a_follower_refuses_only_a_snapshot_that_ends_before_its_committed_recor
     assert direct_to_snapshot(40).sent(FetchSnapshot, 2).snapshot == SNAPSHOT
     with pytest.raises(LostMetadata, match="other records before offset 40"):
         direct_to_snapshot(41)
+
+
+def test_a_follower_catches_up_only_with_the_first_high_watermark() -> None:
+    """Otherwise a node under a busy leader would never have caught up."""
+    follows = follower((5, 2))
+    for high_watermark in (4, 9):
+        follows.hear(Fetch, 2, FetchReply(follows.known(2), high_watermark=high_watermark))
+        assert follows.node.catch_up_end == 4
+
+
+def test_a_follower_has_not_caught_up_with_a_leader_that_knows_no_high_watermark() -> None:
+    follows = follower((5, 2))
+    follows.hear(Fetch, 2, FetchReply(follows.known(2), high_watermark=-1))
+    assert follows.node.catch_up_end is None
+    follows.hear(Fetch, 2, FetchReply(follows.known(2), high_watermark=4))
+    assert follows.node.catch_up_end == 4

@@ -15,9 +15,11 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
 from tests.sim.simulator.broker import ConnectionEnded
+from tests.sim.simulator.cluster import simulate
 
 from .replacing import LEADER, NEW, OLD, create, replica, run
 from .replicated import CONTROLLER, TOPIC, create_on
+from .several import NODES, leader, settings
 from .transacting import calling
 
 GROUP = "group"
@@ -173,3 +175,23 @@ def test_a_request_that_waits_for_a_proof_gets_its_response_when_the_controller_
         assert log.high_watermark < log.log_end_offset
 
     run(story, more=SETTINGS | {"offsets.commit.timeout.ms": "5000"})
+
+
+def test_a_new_leader_follows_the_metadata_only_once_it_has_committed_in_its_epoch():
+    """Until then, it may not have applied the record with which its predecessor fenced it."""
+
+    async def story(cluster):
+        await cluster.ready()
+        old = await leader(cluster, 1)
+        one, other = (node for node in cluster.nodes if node is not old)
+        cluster.network.slow([one.id], [other.id], 0.05)
+        old.kill()
+        while not (one.raft.is_leader or other.raft.is_leader):  # noqa: ASYNC110 (nobody tells)
+            await trio.sleep(0.01)
+        controller = (one if one.raft.is_leader else other)._parts.controller
+        assert controller.has_quorum
+        assert not controller.follows_metadata
+        await trio.sleep(1)
+        assert controller.follows_metadata
+
+    simulate(story, nodes=NODES, settings=settings, limit_s=60)
