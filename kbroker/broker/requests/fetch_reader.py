@@ -14,7 +14,7 @@ from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.broker.partitions.partition import NO_LEADER_EPOCH
 from kbroker.broker.requests.leaders import current_leader, leader_endpoints
 from kbroker.broker.requests.nearest_replica import nearest_replica
-from kbroker.storage.cleaner.epoch_starts import read_past_epoch_starts
+from kbroker.storage.cleaner.consumer_reads import read_for_consumer
 from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.errors import OffsetOutOfRange, StorageError
 from kbroker.storage.log.reader import aborted_transactions
@@ -270,7 +270,7 @@ class FetchReader:
         if self.replica_id >= 0:
             found = log.read(want.fetch_offset, bytes_max, end_offset=end_offset, min_one=min_one)
         else:
-            found = read_past_epoch_starts(
+            found = read_for_consumer(
                 log,
                 want.fetch_offset,
                 bytes_max,

@@ -11,7 +11,7 @@ import os
 from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
-from itertools import count, islice
+from itertools import chain, count, islice
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -20,9 +20,10 @@ import pytest
 from kbroker.compat.kit.old_batches import OldRecord, wrapped
 from kbroker.storage import file_names
 from kbroker.storage.append_origin import Origin
+from kbroker.storage.cleaner import consumer_reads
 from kbroker.storage.cleaner.cleanable_offsets import dirty_part
 from kbroker.storage.cleaner.cleaner import KEY_BYTES, Cleaning
-from kbroker.storage.cleaner.epoch_starts import read_past_epoch_starts
+from kbroker.storage.cleaner.consumer_reads import read_for_consumer
 from kbroker.storage.errors import CleaningAborted, CorruptBatch, DiskFull
 from kbroker.storage.log.flush import flush
 from kbroker.storage.log.lifecycle import close, delete
@@ -42,7 +43,8 @@ from kbroker.storage.record.any_format import batches, header_of, records
 from kbroker.storage.record.batch import BatchHeader, Record
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
 from kbroker.storage.record.compression import Codec
-from tests.sim.simulator.disk import PowerLoss
+from kbroker.storage.segment import batch_scan
+from tests.sim.simulator.disk import PowerLoss, SimFile
 from tests.storage.compacting import COMPACT, HOUR_MS, clean, finish, left
 from tests.storage.logs import NOW_MS, append, append_batch, new_disk, open_at
 
@@ -412,20 +414,82 @@ def test_a_consumer_is_sent_no_empty_epoch_start_but_the_one_at_the_high_waterma
     assert clean(disk, log, NOW_MS)
     end_offset = log.log_end_offset
     for first in range(end_offset):
-        offset, sent = first, []
-        while offset < end_offset:
-            found = read_past_epoch_starts(
-                log,
-                offset,
-                max_bytes,
-                end_offset=end_offset,
-                high_watermark=end_offset,
-                min_one=True,
-            )
-            for header, _ in batches(memoryview(found.records.read()), partial_tail=True):
-                sent.append(header.base_offset)
-                offset = header.next_offset
+        sent = [*chain.from_iterable(responses(log, first, max_bytes))]
         assert sent == [each for each in (*left(log), end_offset - 1) if each >= first]
+
+
+def test_an_empty_epoch_start_at_the_high_watermark_comes_with_the_batch_before_it():
+    disk = new_disk()
+    log = open_at(disk, COMPACT)
+    write(log, (b"a", b""))
+    write(log, (None, b""), epoch=1)
+    log.roll(NOW_MS)
+    assert clean(disk, log, NOW_MS)
+    assert responses(log) == [[0, 1]]
+
+
+def responses(log, offset=0, max_bytes=1 << 20):
+    """Read to the end as a consumer, and return the offsets of the batches of each response."""
+    found, end_offset = [], log.log_end_offset
+    while offset < end_offset:
+        read = read_for_consumer(
+            log, offset, max_bytes, end_offset=end_offset, high_watermark=end_offset, min_one=True
+        )
+        headers = [each for each, _ in batches(memoryview(read.records.read()), partial_tail=True)]
+        found.append([each.base_offset for each in headers])
+        offset = headers[-1].next_offset
+    return found
+
+
+def compacted_after_idempotent_writes(*producers):
+    """Return a cleaned log in which each producer wrote one batch for each of its keys."""
+    disk = new_disk()
+    log = open_at(disk, COMPACT)
+    for producer_id, keys in enumerate(producers):
+        for sequence, key in enumerate(keys):
+            fields = {"producer_id": producer_id, "producer_epoch": 0, "base_sequence": sequence}
+            batch = build_batch([NewRecord(NOW_MS, key.encode(), b"")], **fields)
+            append_batch(log, memoryview(bytearray(batch)), leader_epoch=0, now_ms=NOW_MS)
+    log.roll(NOW_MS)
+    assert clean(disk, log, NOW_MS)
+    return log
+
+
+@pytest.mark.parametrize(
+    ("producers", "expected"),
+    [
+        (["kkkkkk"], [[5]]),
+        (["abkkkk"], [[0, 1], [5]]),
+        (["kakbk"], [[1], [3, 4]]),
+        (["k", "kkk"], [[3]]),  # the first producer's empty batch must not come alone
+        (["ak", "kkk"], [[0], [4]]),
+        (["kk", "k"], [[2]]),
+        (["k", "k"], [[0, 1]]),  # Apache Kafka sends a producer's last batch too
+        (["ak", "k"], [[0, 1, 2]]),
+        (["ak", "bjj", "k"], [[0, 1, 2], [4, 5]]),
+    ],
+)
+def test_a_consumer_is_sent_no_empty_batch_that_is_kept_only_for_retries(producers, expected):
+    assert responses(compacted_after_idempotent_writes(*producers)) == expected
+
+
+def test_the_empty_batches_of_an_expired_producer_stay_hidden_after_a_change_of_policy():
+    log = compacted_after_idempotent_writes("akkk")
+    assert log.remove_expired_producers(NOW_MS + 48 * HOUR_MS) == 1
+    log.config = replace(log.config, cleanup_policy=frozenset({"delete"}))
+    assert responses(log) == [[0], [3]]
+
+
+@pytest.mark.parametrize(
+    ("is_resident", "limit"), [(True, "SEARCHED_BYTES_MAX"), (False, "UNCACHED_BYTES_MAX")]
+)
+def test_a_response_ends_where_the_search_for_empty_batches_does(monkeypatch, is_resident, limit):
+    log = compacted_after_idempotent_writes("abcd")
+    monkeypatch.setattr(SimFile, "is_resident", lambda *_: is_resident)
+    monkeypatch.setattr(batch_scan, "SCAN_BYTES", 100)  # so that the lookup has not read it all
+    for size, expected in [(150, [[0, 1], [2, 3]]), (1, [[0], [1], [2], [3]])]:
+        monkeypatch.setattr(consumer_reads, limit, size)
+        assert responses(log) == expected
 
 
 @pytest.mark.parametrize("log_start_offset", [0, 1])
@@ -442,7 +506,7 @@ def test_an_empty_epoch_start_keeps_its_offsets_and_is_not_sent_from_any_of_them
     assert [header_of(each).next_offset for each in log.batches(0)] == [3, 4]
     increment_log_start_offset(log, log_start_offset)
     for offset in range(log_start_offset, 4):
-        found = read_past_epoch_starts(log, offset, 1, end_offset=4, high_watermark=4, min_one=True)
+        found = read_for_consumer(log, offset, 1, end_offset=4, high_watermark=4, min_one=True)
         assert header_of(memoryview(found.records.read())).base_offset == 3
 
 
