@@ -30,6 +30,10 @@ TIMING = {key: value for key, value in SETTINGS.items() if key != "node.id"}
 NO_FAILOVER = dict.fromkeys(
     ("controller.quorum.fetch.timeout.ms", "broker.session.timeout.ms"), str(int(TIMEOUT_S * 1000))
 )
+# It can also stretch a scenario beyond the session of a streams member that sends no heartbeat.
+LONG_SESSIONS = dict.fromkeys(
+    ("group.streams.session.timeout.ms", "group.streams.max.session.timeout.ms"), "600000"
+)
 
 
 @pytest.fixture
@@ -44,7 +48,7 @@ def pair(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[tuple[Node,
             tmp_path / name,
             ours=frozenset(roles if name == "kbroker" else ()),
             count=len(roles),
-            settings=ONE_REPLICA | TIMING | NO_FAILOVER,
+            settings=ONE_REPLICA | TIMING | NO_FAILOVER | LONG_SESSIONS,
             roles=roles,
         )
         for name in ("apache", "kbroker")
