@@ -23,9 +23,10 @@ if TYPE_CHECKING:
 
 # Bounds a read to some tens of milliseconds. A longer run of empty batches is sent.
 SKIPPED_MAX: Final = 10_000
-# The search for the next run reads the range, which ends at these limits or with its first batch.
+# The search for the next run reads the range, so that ends with a batch soon after these limits.
 SEARCHED_BYTES_MAX: Final = 1 << 20
 UNCACHED_BYTES_MAX: Final = 64 << 10
+CHUNK_BYTES: Final = 16 << 10
 _LENGTH_AND_MAGIC: Final = struct.Struct(">8xi4xb")
 
 
@@ -49,6 +50,7 @@ def read_for_consumer(
             size = _size_before_next_run(log, records, found.first_batch_bytes, high_watermark)
         if size < records.size:
             found.records = FileRange(records.file, records.position, size)
+            found.is_shortened = True
     return found
 
 
@@ -87,29 +89,30 @@ def _size_before_next_run(
     log: Log, records: FileRange, first_batch_bytes: int, high_watermark: int
 ) -> int:
     """Return how much of `records` was searched and precedes any later run that is left out."""
-    file, begin = records.file, records.position + first_batch_bytes
-    size = min(records.size, SEARCHED_BYTES_MAX) - first_batch_bytes
-    if size <= 0:
-        return min(records.size, first_batch_bytes)
-    if records.content is not None:
-        content = records.content[first_batch_bytes : first_batch_bytes + size]
-    else:
-        if not file.is_resident(begin, size):
-            file.prefetch(begin, size)  # for the next fetch
-            size = min(size, max(UNCACHED_BYTES_MAX - first_batch_bytes, 0))
-        content = file.read_at(begin, size)
-    at = run_at = 0
-    last = len(content) - HEADER
-    while at <= last:
-        length, magic = _LENGTH_AND_MAGIC.unpack_from(content, at)
-        if length <= 0:
-            break  # the read that gets to the damage reports it
-        end = at + LOG_OVERHEAD + length
-        if end - at != HEADER or magic != MAGIC:
-            run_at = end
-        else:
-            empty = BatchHeader(content, at)
-            if empty.next_offset < high_watermark and _is_only_for_followers(log, empty):
-                return first_batch_bytes + run_at
-        at = end
-    return first_batch_bytes + size
+    file, position = records.file, records.position
+    at = run_at = 0 if first_batch_bytes == HEADER else first_batch_bytes
+    limit = min(records.size, SEARCHED_BYTES_MAX)
+    if records.size > UNCACHED_BYTES_MAX and not file.is_resident(position, limit):
+        file.prefetch(position, limit)  # for the next fetch
+        limit = UNCACHED_BYTES_MAX
+    # Empty batches at the start need the next batch behind them.
+    while at < (limit if run_at else SEARCHED_BYTES_MAX) and at + HEADER <= records.size:
+        begin, size = at, min(records.size - at, CHUNK_BYTES)
+        known = records.content
+        chunk = file.read_at(position + at, size) if known is None else known[at : at + size]
+        last = begin + len(chunk) - HEADER
+        while at <= last:
+            length, magic = _LENGTH_AND_MAGIC.unpack_from(chunk, at - begin)
+            if length <= 0:
+                return records.size  # the read that gets to the damage reports it
+            end = at + LOG_OVERHEAD + length
+            if end - at != HEADER or magic != MAGIC:
+                run_at = end
+            elif run_at:
+                empty = BatchHeader(chunk, at - begin)
+                if empty.next_offset < high_watermark and _is_only_for_followers(log, empty):
+                    return run_at
+            at = end
+        if at == begin:
+            return records.size  # likewise: the file is too short
+    return at if at + HEADER <= records.size else records.size

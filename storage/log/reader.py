@@ -21,9 +21,10 @@ class FetchSlice:
     """The result of a read. `records` is None if there is nothing to read yet.
 
     `segment_base_offset` and `position` locate the first batch, like Kafka's LogOffsetMetadata.
+    `is_shortened` is True if batches were held back that the reader had room for.
     """
 
-    __slots__ = ("first_batch_bytes", "position", "records", "segment_base_offset")
+    __slots__ = ("first_batch_bytes", "is_shortened", "position", "records", "segment_base_offset")
 
     def __init__(
         self,
@@ -36,6 +37,7 @@ class FetchSlice:
         self.segment_base_offset = segment_base_offset
         self.position = position
         self.first_batch_bytes = first_batch_bytes
+        self.is_shortened = False
 
     def is_at_end(self, segments: Segments, offset: int) -> bool:
         """Return True if this read of `offset` began behind the last batch of the log.

@@ -441,15 +441,21 @@ def responses(log, offset=0, max_bytes=1 << 20):
     return found
 
 
+def write_as(log, producer_id, sequence, key, value=b"", *, is_transactional=False):
+    fields = {"producer_id": producer_id, "producer_epoch": 0, "base_sequence": sequence}
+    batch = build_batch(
+        [NewRecord(NOW_MS, key, value)], is_transactional=is_transactional, **fields
+    )
+    append_batch(log, memoryview(bytearray(batch)), leader_epoch=0, now_ms=NOW_MS)
+
+
 def compacted_after_idempotent_writes(*producers):
     """Return a cleaned log in which each producer wrote one batch for each of its keys."""
     disk = new_disk()
     log = open_at(disk, COMPACT)
     for producer_id, keys in enumerate(producers):
         for sequence, key in enumerate(keys):
-            fields = {"producer_id": producer_id, "producer_epoch": 0, "base_sequence": sequence}
-            batch = build_batch([NewRecord(NOW_MS, key.encode(), b"")], **fields)
-            append_batch(log, memoryview(bytearray(batch)), leader_epoch=0, now_ms=NOW_MS)
+            write_as(log, producer_id, sequence, key.encode())
     log.roll(NOW_MS)
     assert clean(disk, log, NOW_MS)
     return log
@@ -486,10 +492,64 @@ def test_the_empty_batches_of_an_expired_producer_stay_hidden_after_a_change_of_
 def test_a_response_ends_where_the_search_for_empty_batches_does(monkeypatch, is_resident, limit):
     log = compacted_after_idempotent_writes("abcd")
     monkeypatch.setattr(SimFile, "is_resident", lambda *_: is_resident)
+    monkeypatch.setattr(consumer_reads, "CHUNK_BYTES", 61)
     monkeypatch.setattr(batch_scan, "SCAN_BYTES", 100)  # so that the lookup has not read it all
-    for size, expected in [(150, [[0, 1], [2, 3]]), (1, [[0], [1], [2], [3]])]:
+    for size, expected in [(100, [[0, 1], [2, 3]]), (1, [[0], [1], [2], [3]])]:
         monkeypatch.setattr(consumer_reads, limit, size)
         assert responses(log) == expected
+
+
+@pytest.mark.parametrize("is_resident", [True, False])
+def test_an_empty_batch_reaches_a_consumer_with_the_large_batch_behind_it(monkeypatch, is_resident):
+    disk = new_disk()
+    log = open_at(disk, replace(COMPACT, segment_bytes=4 << 20, max_message_bytes=4 << 20))
+    write_as(log, 1, 0, b"k")
+    write_as(log, 2, 0, b"k", bytes(1_500_000))
+    log.roll(NOW_MS)
+    assert clean(disk, log, NOW_MS)
+    monkeypatch.setattr(SimFile, "is_resident", lambda *_: is_resident)
+    assert responses(log, max_bytes=10 << 20) == [[0, 1]]
+
+
+def test_a_consumer_is_sent_the_empty_batch_of_a_transaction_whose_producer_wrote_again():
+    disk = new_disk()
+    log = open_at(disk, COMPACT)
+    write_as(log, 7, 0, b"a", is_transactional=True)
+    end(log, 7, is_commit=False)
+    log.roll(NOW_MS)
+    assert clean(disk, log, NOW_MS)
+    write_as(log, 7, 1, b"a", is_transactional=True)
+    assert responses(log) == [[0, 1], [2]]
+
+
+def test_a_consumer_is_sent_the_marker_behind_hidden_batches():
+    disk = new_disk()
+    log = open_at(disk, COMPACT)
+    write_as(log, 7, 0, b"a", is_transactional=True)
+    write_as(log, 1, 0, b"k")
+    end(log, 7, is_commit=False)
+    write_as(log, 1, 1, b"k")
+    log.roll(NOW_MS)
+    assert clean(disk, log, NOW_MS)
+    assert responses(log) == [[2, 3]]
+
+
+def test_a_consumer_is_sent_nothing_from_the_end_offset_on_behind_hidden_batches():
+    log = compacted_after_idempotent_writes("kkab")
+    found = read_for_consumer(log, 0, 1 << 20, end_offset=2, high_watermark=4, min_one=True)
+    assert [each.base_offset for each, _ in batches(memoryview(found.records.read()))] == [1]
+
+
+def test_a_consumer_is_not_sent_a_hidden_batch_that_ends_at_its_size_limit():
+    disk = new_disk()
+    log = open_at(disk, COMPACT)
+    write(log, (b"a", b""))
+    write_as(log, 1, 0, b"k")
+    write_as(log, 1, 1, b"k")
+    log.roll(NOW_MS)
+    assert clean(disk, log, NOW_MS)
+    first, empty, _ = (len(each) for each in log.batches(0))
+    assert responses(log, max_bytes=first + empty) == [[0], [2]]
 
 
 @pytest.mark.parametrize("log_start_offset", [0, 1])

@@ -12,13 +12,16 @@ import trio.testing
 from kbroker.broker.handlers import fetch
 from kbroker.broker.partitions.deletion import delete_records
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.log.flush import flush
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import ControlType
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchResponse
+from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.cluster_image import NODE_ID
 
 from .data_path import DataPath, batch, partition_state
@@ -76,6 +79,18 @@ async def test_a_fetch_waits_only_while_it_has_less_than_min_bytes(
     response = result if isinstance(result, FetchResponse) else await result
     assert trio.current_time() - started == pytest.approx(seconds)
     assert offsets(only(response)) == [(0, 0)]
+
+
+async def test_a_fetch_that_the_broker_has_shortened_does_not_wait_for_min_bytes(path):
+    compacted = LogConfig(cleanup_policy=frozenset({"compact"}))
+    partition = path.add("t", config=compacted)
+    keyed = build_batch([NewRecord(NOW_MS, b"k", bytes(600_000))])
+    for _ in range(4):
+        partition.append(memoryview(bytearray(keyed)), NOW_MS, Origin.CLIENT)
+    want = wanted()
+    want.partition_max_bytes = 10 << 20
+    asked = request(want, wait_ms=60_000, min_bytes=2_000_000)
+    assert offsets(only(fetch.handle(asked, path.context(1, LATEST)))) == [(0, 0), (1, 1)]
 
 
 async def test_a_follower_removed_from_the_isr_has_its_offset_updated_by_its_next_fetch(
