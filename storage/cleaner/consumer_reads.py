@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 # Bounds a read to some tens of milliseconds. A longer run of empty batches is sent.
 SKIPPED_MAX: Final = 10_000
-# The search for the next run reads the range, so that ends with a batch soon after these limits.
+# The search for the next run has to read the range, so a response ends soon after these limits.
 SEARCHED_BYTES_MAX: Final = 1 << 20
 UNCACHED_BYTES_MAX: Final = 64 << 10
 CHUNK_BYTES: Final = 16 << 10
