@@ -35,34 +35,42 @@ from kbroker.wire.messages.vote import VoteRequest, VoteResponse
 from tests.controller.parts import CLUSTER
 
 LISTENER = "CONTROLLER"
+
+
+def made(kind, *arguments, **fields):
+    """Like `st.builds`, which would also draw the optional fields that are not on the wire."""
+    values = st.tuples(st.tuples(*arguments), st.fixed_dictionaries(fields))
+    return values.map(lambda drawn: kind(*drawn[0], **drawn[1]))
+
+
 ids = st.integers(0, 2**31 - 1)
 offsets = st.integers(0, 2**63 - 1)
 directories = st.none() | st.binary(min_size=16, max_size=16).filter(lambda it: it != ZERO_UUID)
-keys = st.builds(ReplicaKey, ids, directories)
-endpoint = st.builds(Endpoint, st.text(min_size=1, max_size=9), st.integers(0, 65535))
+keys = made(ReplicaKey, ids, directories)
+endpoint = made(Endpoint, st.text(min_size=1, max_size=9), st.integers(0, 65535))
 endpoints = st.lists(st.tuples(st.text(max_size=9), endpoint), max_size=3).map(tuple)
-positions = st.builds(LogPosition, ids, offsets)
-snapshots = st.builds(SnapshotId, offsets, ids)
-voters = st.builds(Voter, keys, endpoints, st.tuples(st.just(0), st.integers(0, 9)))
+positions = made(LogPosition, ids, offsets)
+snapshots = made(SnapshotId, offsets, ids)
+voters = made(Voter, keys, endpoints, st.tuples(st.just(0), st.integers(0, 9)))
 here = endpoint.map(lambda it: ((LISTENER, it),))
-known = st.builds(Known, ids) | st.builds(Known, ids, ids, st.just(()) | here)
+known = made(Known, ids) | made(Known, ids, ids, st.just(()) | here)
 refusals = st.sampled_from(Refusal)
 sizes = st.integers(0, 2**31 - 1)
 
 requests = st.one_of(
-    st.builds(Vote, ids, keys, keys, positions, st.booleans()),
-    st.builds(BeginQuorumEpoch, ids, ids, keys, endpoints),
-    st.builds(EndQuorumEpoch, ids, ids, st.lists(keys, max_size=3).map(tuple), endpoints),
-    st.builds(UpdateVoter, ids, voters),
-    st.builds(Fetch, ids, keys, offsets, ids, st.integers(-1, 2**63 - 1), sizes, sizes),
-    st.builds(FetchSnapshot, ids, keys, snapshots, offsets, sizes),
+    made(Vote, ids, keys, keys, positions, st.booleans()),
+    made(BeginQuorumEpoch, ids, ids, keys, endpoints),
+    made(EndQuorumEpoch, ids, ids, st.lists(keys, max_size=3).map(tuple), endpoints),
+    made(UpdateVoter, ids, voters),
+    made(Fetch, ids, keys, offsets, ids, st.integers(-1, 2**63 - 1), sizes, sizes),
+    made(FetchSnapshot, ids, keys, snapshots, offsets, sizes),
 )
 replies: dict[type[Request], st.SearchStrategy[Reply]] = {
-    Vote: st.builds(VoteReply, known, refusals, st.booleans()),
-    BeginQuorumEpoch: st.builds(BeginQuorumEpochReply, known, refusals),
-    EndQuorumEpoch: st.builds(EndQuorumEpochReply, known, refusals),
-    UpdateVoter: st.builds(UpdateVoterReply, known, refusals),
-    Fetch: st.builds(
+    Vote: made(VoteReply, known, refusals, st.booleans()),
+    BeginQuorumEpoch: made(BeginQuorumEpochReply, known, refusals),
+    EndQuorumEpoch: made(EndQuorumEpochReply, known, refusals),
+    UpdateVoter: made(UpdateVoterReply, known, refusals),
+    Fetch: made(
         FetchReply,
         known,
         refusals,
@@ -71,7 +79,7 @@ replies: dict[type[Request], st.SearchStrategy[Reply]] = {
         high_watermark=st.integers(-1, 2**63 - 1),
         records=st.binary(max_size=50),
     ),
-    FetchSnapshot: st.builds(
+    FetchSnapshot: made(
         FetchSnapshotReply,
         known,
         snapshots,
