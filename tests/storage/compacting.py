@@ -1,14 +1,17 @@
-"""Compacts a log on a simulated disk, in small steps."""
+"""Writes keyed records to a log on a simulated disk, and compacts it in small steps."""
 
 from __future__ import annotations
 
 from contextlib import closing
 from typing import TYPE_CHECKING
 
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.cleaner.cleanable_offsets import dirty_part
 from kbroker.storage.cleaner.cleaner import Cleaning
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.any_format import records
+from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
+from tests.storage.logs import NOW_MS, append_batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator
@@ -26,6 +29,36 @@ COMPACT = LogConfig(
     min_cleanable_dirty_ratio=0.01,
     delete_retention_ms=HOUR_MS,
 )
+
+
+def write(
+    log: Log, *records: tuple[bytes | None, bytes | None], producer_id: int = -1, epoch: int = 0
+) -> None:
+    """Append each record in its own batch, transactionally if there is a producer id."""
+    for sequence, (key, value) in enumerate(records):
+        batch = build_batch(
+            [NewRecord(NOW_MS, key, value)],
+            producer_id=producer_id,
+            producer_epoch=-1 if producer_id < 0 else 0,
+            base_sequence=-1 if producer_id < 0 else sequence,
+            is_transactional=producer_id >= 0,
+        )
+        append_batch(
+            log,
+            memoryview(bytearray(batch)),
+            leader_epoch=epoch,
+            now_ms=NOW_MS,
+            origin=Origin.COORDINATOR,
+        )
+
+
+def end(log: Log, producer_id: int, *, is_commit: bool, epoch: int = 0) -> None:
+    marker = build_marker(
+        producer_id, 0, is_commit=is_commit, coordinator_epoch=0, timestamp=NOW_MS
+    )
+    append_batch(
+        log, memoryview(marker), leader_epoch=epoch, now_ms=NOW_MS, origin=Origin.COORDINATOR
+    )
 
 
 def clean(

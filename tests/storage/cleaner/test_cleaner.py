@@ -11,7 +11,7 @@ import os
 from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
-from itertools import chain, count, islice
+from itertools import count, islice
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -20,10 +20,8 @@ import pytest
 from kbroker.compat.kit.old_batches import OldRecord, wrapped
 from kbroker.storage import file_names
 from kbroker.storage.append_origin import Origin
-from kbroker.storage.cleaner import consumer_reads
 from kbroker.storage.cleaner.cleanable_offsets import dirty_part
 from kbroker.storage.cleaner.cleaner import KEY_BYTES, Cleaning
-from kbroker.storage.cleaner.consumer_reads import read_for_consumer
 from kbroker.storage.errors import CleaningAborted, CorruptBatch, DiskFull
 from kbroker.storage.log.flush import flush
 from kbroker.storage.log.lifecycle import close, delete
@@ -34,18 +32,16 @@ from kbroker.storage.log.timestamp_search import (
     offset_of_max_timestamp,
 )
 from kbroker.storage.log.truncation import (
-    increment_log_start_offset,
     restart,
     truncate_to,
     truncation,
 )
-from kbroker.storage.record.any_format import batches, header_of, records
+from kbroker.storage.record.any_format import header_of, records
 from kbroker.storage.record.batch import BatchHeader, Record
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
 from kbroker.storage.record.compression import Codec
-from kbroker.storage.segment import batch_scan
-from tests.sim.simulator.disk import PowerLoss, SimFile
-from tests.storage.compacting import COMPACT, HOUR_MS, clean, finish, left
+from tests.sim.simulator.disk import PowerLoss
+from tests.storage.compacting import COMPACT, HOUR_MS, clean, end, finish, left, write
 from tests.storage.logs import NOW_MS, append, append_batch, new_disk, open_at
 
 if TYPE_CHECKING:
@@ -246,36 +242,6 @@ def test_a_power_loss_at_any_point_of_compaction_loses_no_committed_value(seed: 
 # Single cases
 
 
-def write(
-    log: Log, *records: tuple[bytes | None, bytes | None], producer_id: int = -1, epoch: int = 0
-) -> None:
-    """Append each record in its own batch, transactionally if there is a producer id."""
-    for sequence, (key, value) in enumerate(records):
-        batch = build_batch(
-            [NewRecord(NOW_MS, key, value)],
-            producer_id=producer_id,
-            producer_epoch=-1 if producer_id < 0 else 0,
-            base_sequence=-1 if producer_id < 0 else sequence,
-            is_transactional=producer_id >= 0,
-        )
-        append_batch(
-            log,
-            memoryview(bytearray(batch)),
-            leader_epoch=epoch,
-            now_ms=NOW_MS,
-            origin=Origin.COORDINATOR,
-        )
-
-
-def end(log: Log, producer_id: int, *, is_commit: bool, epoch: int = 0) -> None:
-    marker = build_marker(
-        producer_id, 0, is_commit=is_commit, coordinator_epoch=0, timestamp=NOW_MS
-    )
-    append_batch(
-        log, memoryview(marker), leader_epoch=epoch, now_ms=NOW_MS, origin=Origin.COORDINATOR
-    )
-
-
 @pytest.mark.parametrize(
     ("timestamp_type", "last_value", "base_timestamp", "timestamps"),
     [
@@ -398,176 +364,6 @@ def test_each_later_leader_epoch_keeps_one_empty_batch_that_holds_back_no_marker
     ]
     assert not log.segments.first.indexes.txn.records()
     assert offset_for_timestamp(log, NOW_MS).offset == offset_of_max_timestamp(log).offset == 6
-
-
-@pytest.mark.parametrize("max_bytes", [1, 150, 1 << 20])
-@pytest.mark.parametrize("segment_bytes", [250, 1 << 20])
-def test_a_consumer_is_sent_no_empty_epoch_start_but_the_one_at_the_high_watermark(
-    max_bytes: int, segment_bytes: int
-) -> None:
-    disk = new_disk()
-    log = open_at(disk, replace(COMPACT, segment_bytes=segment_bytes))
-    for epoch, keys in enumerate(["x", "x", "x", "xab", "c", "x", "xx", "x", "xdx"], 1):
-        write(log, *[(key.encode(), b"") for key in keys], epoch=epoch)
-    write(log, (None, b""), epoch=10)
-    log.roll(NOW_MS)
-    assert clean(disk, log, NOW_MS)
-    end_offset = log.log_end_offset
-    for first in range(end_offset):
-        sent = [*chain.from_iterable(responses(log, first, max_bytes))]
-        assert sent == [each for each in (*left(log), end_offset - 1) if each >= first]
-
-
-def test_an_empty_epoch_start_at_the_high_watermark_comes_with_the_batch_before_it():
-    disk = new_disk()
-    log = open_at(disk, COMPACT)
-    write(log, (b"a", b""))
-    write(log, (None, b""), epoch=1)
-    log.roll(NOW_MS)
-    assert clean(disk, log, NOW_MS)
-    assert responses(log) == [[0, 1]]
-
-
-def responses(log, offset=0, max_bytes=1 << 20):
-    """Read to the end as a consumer, and return the offsets of the batches of each response."""
-    found, end_offset = [], log.log_end_offset
-    while offset < end_offset:
-        read = read_for_consumer(
-            log, offset, max_bytes, end_offset=end_offset, high_watermark=end_offset, min_one=True
-        )
-        headers = [each for each, _ in batches(memoryview(read.records.read()), partial_tail=True)]
-        found.append([each.base_offset for each in headers])
-        offset = headers[-1].next_offset
-    return found
-
-
-def write_as(log, producer_id, sequence, key, value=b"", *, is_transactional=False):
-    fields = {"producer_id": producer_id, "producer_epoch": 0, "base_sequence": sequence}
-    batch = build_batch(
-        [NewRecord(NOW_MS, key, value)], is_transactional=is_transactional, **fields
-    )
-    append_batch(log, memoryview(bytearray(batch)), leader_epoch=0, now_ms=NOW_MS)
-
-
-def compacted_after_idempotent_writes(*producers):
-    """Return a cleaned log in which each producer wrote one batch for each of its keys."""
-    disk = new_disk()
-    log = open_at(disk, COMPACT)
-    for producer_id, keys in enumerate(producers):
-        for sequence, key in enumerate(keys):
-            write_as(log, producer_id, sequence, key.encode())
-    log.roll(NOW_MS)
-    assert clean(disk, log, NOW_MS)
-    return log
-
-
-@pytest.mark.parametrize(
-    ("producers", "expected"),
-    [
-        (["kkkkkk"], [[5]]),
-        (["abkkkk"], [[0, 1], [5]]),
-        (["kakbk"], [[1], [3, 4]]),
-        (["k", "kkk"], [[3]]),  # the first producer's empty batch must not come alone
-        (["ak", "kkk"], [[0], [4]]),
-        (["kk", "k"], [[2]]),
-        (["k", "k"], [[0, 1]]),  # Apache Kafka sends a producer's last batch too
-        (["ak", "k"], [[0, 1, 2]]),
-        (["ak", "bjj", "k"], [[0, 1, 2], [4, 5]]),
-    ],
-)
-def test_a_consumer_is_sent_no_empty_batch_that_is_kept_only_for_retries(producers, expected):
-    assert responses(compacted_after_idempotent_writes(*producers)) == expected
-
-
-def test_the_empty_batches_of_an_expired_producer_stay_hidden_after_a_change_of_policy():
-    log = compacted_after_idempotent_writes("akkk")
-    assert log.remove_expired_producers(NOW_MS + 48 * HOUR_MS) == 1
-    log.config = replace(log.config, cleanup_policy=frozenset({"delete"}))
-    assert responses(log) == [[0], [3]]
-
-
-@pytest.mark.parametrize(
-    ("is_resident", "limit"), [(True, "SEARCHED_BYTES_MAX"), (False, "UNCACHED_BYTES_MAX")]
-)
-def test_a_response_ends_where_the_search_for_empty_batches_does(monkeypatch, is_resident, limit):
-    log = compacted_after_idempotent_writes("abcd")
-    monkeypatch.setattr(SimFile, "is_resident", lambda *_: is_resident)
-    monkeypatch.setattr(consumer_reads, "CHUNK_BYTES", 61)
-    monkeypatch.setattr(batch_scan, "SCAN_BYTES", 100)  # so that the lookup has not read it all
-    for size, expected in [(100, [[0, 1], [2, 3]]), (1, [[0], [1], [2], [3]])]:
-        monkeypatch.setattr(consumer_reads, limit, size)
-        assert responses(log) == expected
-
-
-@pytest.mark.parametrize("is_resident", [True, False])
-def test_an_empty_batch_reaches_a_consumer_with_the_large_batch_behind_it(monkeypatch, is_resident):
-    disk = new_disk()
-    log = open_at(disk, replace(COMPACT, segment_bytes=4 << 20, max_message_bytes=4 << 20))
-    write_as(log, 1, 0, b"k")
-    write_as(log, 2, 0, b"k", bytes(1_500_000))
-    log.roll(NOW_MS)
-    assert clean(disk, log, NOW_MS)
-    monkeypatch.setattr(SimFile, "is_resident", lambda *_: is_resident)
-    assert responses(log, max_bytes=10 << 20) == [[0, 1]]
-
-
-def test_a_consumer_is_sent_the_empty_batch_of_a_transaction_whose_producer_wrote_again():
-    disk = new_disk()
-    log = open_at(disk, COMPACT)
-    write_as(log, 7, 0, b"a", is_transactional=True)
-    end(log, 7, is_commit=False)
-    log.roll(NOW_MS)
-    assert clean(disk, log, NOW_MS)
-    write_as(log, 7, 1, b"a", is_transactional=True)
-    assert responses(log) == [[0, 1], [2]]
-
-
-def test_a_consumer_is_sent_the_marker_behind_hidden_batches():
-    disk = new_disk()
-    log = open_at(disk, COMPACT)
-    write_as(log, 7, 0, b"a", is_transactional=True)
-    write_as(log, 1, 0, b"k")
-    end(log, 7, is_commit=False)
-    write_as(log, 1, 1, b"k")
-    log.roll(NOW_MS)
-    assert clean(disk, log, NOW_MS)
-    assert responses(log) == [[2, 3]]
-
-
-def test_a_consumer_is_sent_nothing_from_the_end_offset_on_behind_hidden_batches():
-    log = compacted_after_idempotent_writes("kkab")
-    found = read_for_consumer(log, 0, 1 << 20, end_offset=2, high_watermark=4, min_one=True)
-    assert [each.base_offset for each, _ in batches(memoryview(found.records.read()))] == [1]
-
-
-def test_a_consumer_is_not_sent_a_hidden_batch_that_ends_at_its_size_limit():
-    disk = new_disk()
-    log = open_at(disk, COMPACT)
-    write(log, (b"a", b""))
-    write_as(log, 1, 0, b"k")
-    write_as(log, 1, 1, b"k")
-    log.roll(NOW_MS)
-    assert clean(disk, log, NOW_MS)
-    first, empty, _ = (len(each) for each in log.batches(0))
-    assert responses(log, max_bytes=first + empty) == [[0], [2]]
-
-
-@pytest.mark.parametrize("log_start_offset", [0, 1])
-def test_an_empty_epoch_start_keeps_its_offsets_and_is_not_sent_from_any_of_them(
-    log_start_offset: int,
-) -> None:
-    disk = new_disk()
-    log = open_at(disk, COMPACT)
-    batch = build_batch([NewRecord(NOW_MS, b"a", b"1")] * 3)
-    append_batch(log, memoryview(batch), leader_epoch=1, now_ms=NOW_MS)
-    write(log, (b"a", b"2"), epoch=1)
-    log.roll(NOW_MS)
-    assert clean(disk, log, NOW_MS)
-    assert [header_of(each).next_offset for each in log.batches(0)] == [3, 4]
-    increment_log_start_offset(log, log_start_offset)
-    for offset in range(log_start_offset, 4):
-        found = read_for_consumer(log, offset, 1, end_offset=4, high_watermark=4, min_one=True)
-        assert header_of(memoryview(found.records.read())).base_offset == 3
 
 
 def test_a_compacted_segment_keeps_the_witness_of_its_transaction_index() -> None:

@@ -186,7 +186,8 @@ def test_a_new_leader_follows_the_metadata_only_once_it_has_committed_in_its_epo
         one, other = (node for node in cluster.nodes if node is not old)
         cluster.network.slow([one.id], [other.id], 0.05)
         old.kill()
-        while not (one.raft.is_leader or other.raft.is_leader):  # noqa: ASYNC110 (nobody tells)
+        # No event announces an election, so this polls in virtual time.
+        while not (one.raft.is_leader or other.raft.is_leader):  # noqa: ASYNC110
             await trio.sleep(0.01)
         controller = (one if one.raft.is_leader else other)._parts.controller
         assert controller.has_quorum
