@@ -34,7 +34,7 @@ def main() -> None:
     consumer.assign([TopicPartition(topic, index, 0) for index in range(partitions)])
     records = value_bytes = 0
     while records < wanted:
-        messages = consumer.consume(10_000, timeout=_SILENCE_S)
+        messages = consumer.consume(min(10_000, wanted - records), timeout=_SILENCE_S)
         if not messages:
             raise TimeoutError(f"{records} of {wanted} records, then silence")
         for message in messages:

@@ -266,11 +266,18 @@ PARTS = {
         "A figure is the broker's CPU, without that of Java's compiler. The brokers take turns, "
         "after three runs to warm up. Half of the topics have a retention of their own, and the "
         "request asks for synonyms. The consumer is librdkafka, which has no fetch session. The "
-        "compacted records have 170 B.",
+        "compacted records have 170 B. A single record is a batch of its own, which is the worst "
+        "case for a read of a compacted topic: kbroker looks at each batch's header.",
         (
             _row("wide.configs", "DescribeConfigs of 500 topics", "CPU-ms", 0, ratio=1),
             _row("wide.fetch", "a record to a consumer of 1,000 partitions", "CPU-ms", 1, ratio=1),
             _row("wide.keys", "compact a million different keys", "CPU-s", 1, ratio=1),
+            _row(
+                "wide.read",
+                f"read {_FULL.wide_batches:,} single records of a compacted topic",
+                "CPU-ms",
+                0,
+            ),
         ),
         page=CONTRIBUTORS_PAGE,
     ),

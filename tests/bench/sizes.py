@@ -53,6 +53,7 @@ class Sizes:
     wide_topics: int = 500
     wide_partitions: int = 1_000
     wide_keys: int = 1_000_000
+    wide_batches: int = 100_000
     wide_warm_ups: int = 3
     wide_pairs: int = HEADLINE_ROUNDS
     first_starts: int = 5  # of each library
@@ -106,6 +107,7 @@ QUICK = Sizes(
     wide_topics=20,
     wide_partitions=50,
     wide_keys=20_000,
+    wide_batches=2_000,
     wide_warm_ups=0,
     wide_pairs=1,
     first_starts=1,

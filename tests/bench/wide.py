@@ -16,7 +16,7 @@ from kbroker.wire.messages.describe_configs import (
     DescribeConfigsResource,
     DescribeConfigsResponse,
 )
-from tests.bench import admin, cleaning
+from tests.bench import admin, cleaning, load
 from tests.bench.clusters import turns
 from tests.bench.findings import Findings
 from tests.bench.frames import batch, produce_frame
@@ -129,7 +129,19 @@ def _keys(broker: BrokerProcess, sizes: Sizes) -> Iterator[Run]:
     yield run
 
 
-def _mean_cpu_ms(broker: BrokerProcess, work: Callable[[int], None], times: int) -> float:
+@contextmanager
+def _read(broker: BrokerProcess, sizes: Sizes) -> Iterator[Run]:
+    """Read a compacted topic with one record in each batch, which has the most headers."""
+    admin.create_topics(broker, {TOPIC: 1}, a_request=1, configs=cleaning.CONFIGS)
+    admin.await_leaders(broker, {TOPIC: 1})
+    keys = range(sizes.wide_batches)
+    frames = (produce_frame(TOPIC, 0, batch(1, RECORD_BYTES, first_key=key)) for key in keys)
+    with RawClient(broker.host, broker.port, admin.TIMEOUT_S) as client:
+        send_all(client, TOPIC, frames)
+    yield lambda: _mean_cpu_ms(broker, lambda _: load.consume(broker, TOPIC, 1, len(keys)), 1)
+
+
+def _mean_cpu_ms(broker: BrokerProcess, work: Callable[[int], object], times: int) -> float:
     before_s = cpu_s(broker.pid) - jit_cpu_s(broker.pid)
     for number in range(times):
         work(number)
@@ -140,4 +152,5 @@ ROWS: dict[str, Callable[[BrokerProcess, Sizes], AbstractContextManager[Run]]] =
     "wide.configs": _configs,
     "wide.fetch": _fetch,
     "wide.keys": _keys,
+    "wide.read": _read,
 }
