@@ -20,6 +20,7 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.behaviour.transactions import (
     IMPLICIT_PRODUCE_VERSION,
+    assert_unverified,
     coordinate_transactions,
     describe_transaction,
     ends,
@@ -245,12 +246,7 @@ def test_a_produce_to_a_partition_not_added_to_the_transaction_is_refused(
     """Produce versions before 12 do not add the partition themselves."""
     producer = new_producer()
     refused = ErrorCode.INVALID_TXN_STATE if version < 11 else ErrorCode.TRANSACTION_ABORTABLE
-    # Apache Kafka verifies concurrent requests together, and chooses the code by the first of them.
-    for _ in range(10):
-        code = producer.produce(topic, b"1", version=version).error_code
-        if code == refused or not code:
-            break
-    assert_error(code, refused)
+    assert_unverified(lambda: producer.produce(topic, b"1", version=version).error_code, refused)
     assert ends(raw, topic) == (0, 0)
 
 

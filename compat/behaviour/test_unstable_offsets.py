@@ -8,7 +8,8 @@ import pytest
 
 from kbroker.compat.behaviour.groups import commit
 from kbroker.compat.behaviour.release import versions
-from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, make_topic
+from kbroker.compat.behaviour.topic_requests import assert_none, make_topic
+from kbroker.compat.behaviour.transactions import assert_unverified
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.marks import Newer, Sees
 from kbroker.compat.served import Prefer
@@ -166,6 +167,8 @@ def test_an_offset_commit_for_a_group_not_added_to_the_transaction_is_refused(
 ) -> None:
     """Old TxnOffsetCommit versions do not add the group themselves."""
     producer = new_producer()
-    code = producer.txn_offset_commit(group, topic[0], 9, version=3)
-    assert_error(code, ErrorCode.INVALID_TXN_STATE)
+    assert_unverified(
+        lambda: producer.txn_offset_commit(group, topic[0], 9, version=3),
+        ErrorCode.INVALID_TXN_STATE,
+    )
     assert positions(raw, group, topic) == [(0, -1), (0, -1)]

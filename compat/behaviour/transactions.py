@@ -30,6 +30,7 @@ from .topic_requests import (
     LATEST,
     READ_COMMITTED,
     READ_UNCOMMITTED,
+    assert_error,
     assert_none,
     list_offset,
     produce,
@@ -256,3 +257,15 @@ class TransactionalProducer(TransactionalState):
     def adopt(self, response: InitProducerIdResponse | EndTxnResponse) -> None:
         super().adopt(response)
         self._sequences.clear()
+
+
+def assert_unverified(write: Callable[[], int], refused: ErrorCode) -> None:
+    """Check the error code of a write to a partition that its transaction lacks.
+
+    Apache Kafka verifies concurrent requests together, and chooses the code by the first of them.
+    """
+    for _ in range(10):
+        code = write()
+        if code == refused or not code:
+            break
+    assert_error(code, refused)
