@@ -50,7 +50,7 @@ def read_for_consumer(
             size = _size_before_next_run(log, records, found.first_batch_bytes, high_watermark)
         if size < records.size:
             found.records = FileRange(records.file, records.position, size)
-            found.is_shortened = True
+            found.may_grow = False
     return found
 
 

@@ -21,10 +21,10 @@ class FetchSlice:
     """The result of a read. `records` is None if there is nothing to read yet.
 
     `segment_base_offset` and `position` locate the first batch, like Kafka's LogOffsetMetadata.
-    `is_shortened` is True if batches were held back that the reader had room for.
+    `may_grow` is False if the same read would return no more, however far the log advances.
     """
 
-    __slots__ = ("first_batch_bytes", "is_shortened", "position", "records", "segment_base_offset")
+    __slots__ = ("first_batch_bytes", "may_grow", "position", "records", "segment_base_offset")
 
     def __init__(
         self,
@@ -32,12 +32,13 @@ class FetchSlice:
         segment_base_offset: int,
         position: int,
         first_batch_bytes: int = 0,
+        may_grow: bool = True,
     ) -> None:
         self.records = records
         self.segment_base_offset = segment_base_offset
         self.position = position
         self.first_batch_bytes = first_batch_bytes
-        self.is_shortened = False
+        self.may_grow = may_grow
 
     def is_at_end(self, segments: Segments, offset: int) -> bool:
         """Return True if this read of `offset` began behind the last batch of the log.
@@ -81,7 +82,8 @@ def read_slice(
                     return FetchSlice(None, segment.base_offset, position)
                 content = read[:size] if size <= len(read) else None
                 records = FileRange(segment.file, position, size, content)
-                return FetchSlice(records, segment.base_offset, position, batch_size)
+                may_grow = segment is active or end < segment.size
+                return FetchSlice(records, segment.base_offset, position, batch_size, may_grow)
             # The rest of the segment was compacted away or is lost: go on with the next.
             behind = segments.after(segment)
             is_torn = found is not None

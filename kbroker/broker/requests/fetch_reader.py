@@ -278,8 +278,8 @@ class FetchReader:
                 high_watermark=partition.high_watermark,
                 min_one=min_one,
             )
-            if found.is_shortened:
-                self.bytes_min = 0  # waiting would add nothing
+        if not found.may_grow:
+            self.bytes_min = 0  # waiting would add nothing
         if found.records is not None:
             answer.records = found.records
             if self.isolation_level == READ_COMMITTED:

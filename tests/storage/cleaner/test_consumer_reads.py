@@ -195,7 +195,6 @@ def test_damage_ends_the_search_for_empty_batches_and_shortens_no_response(monke
     monkeypatch.setattr(SimFile, "read_at", lambda *_: damaged)
     found = read_for_consumer(log, 0, 1 << 20, end_offset=5, high_watermark=5, min_one=True)
     assert found.records.size == log.segments.first.size
-    assert not found.is_shortened
 
 
 def test_a_response_that_is_not_cached_has_the_next_one_read_ahead(monkeypatch):
@@ -206,3 +205,36 @@ def test_a_response_that_is_not_cached_has_the_next_one_read_ahead(monkeypatch):
     monkeypatch.setattr(consumer_reads, "UNCACHED_BYTES_MAX", 1)
     read_for_consumer(log, 0, 1 << 20, end_offset=4, high_watermark=4, min_one=True)
     assert prefetched == [(0, log.segments.first.size)]
+
+
+def test_the_search_for_empty_batches_reads_the_file_where_the_response_begins(monkeypatch):
+    log = compacted_after_idempotent_writes("abckkk")
+    monkeypatch.setattr(batch_scan, "SCAN_BYTES", 100)  # so that the lookup has not read it all
+    assert responses(log, 1) == [[1, 2], [5]]
+
+
+def test_empty_batches_beyond_the_uncached_limit_come_with_the_batch_behind_them(monkeypatch):
+    log = compacted_after_idempotent_writes("k", "k")
+    monkeypatch.setattr(SimFile, "is_resident", lambda *_: False)
+    monkeypatch.setattr(consumer_reads, "CHUNK_BYTES", 61)
+    monkeypatch.setattr(consumer_reads, "UNCACHED_BYTES_MAX", 1)
+    assert responses(log) == [[0, 1]]
+
+
+def test_a_response_that_its_size_limit_ends_within_a_header_is_not_shortened():
+    log = compacted_after_idempotent_writes("abc")
+    max_bytes = len(next(log.batches(0))) + 30
+    found = read_for_consumer(log, 0, max_bytes, end_offset=3, high_watermark=3, min_one=True)
+    assert found.records.size == max_bytes
+
+
+@pytest.mark.parametrize(("end_offset", "may_grow"), [(1, True), (2, False), (3, False)])
+def test_a_read_of_a_closed_segment_may_grow_only_while_its_end_offset_lies_in_it(
+    end_offset, may_grow
+):
+    log = open_at(new_disk(), COMPACT)
+    write(log, (b"a", b""), (b"b", b""))
+    log.roll(NOW_MS)
+    write(log, (b"c", b""))
+    limits = {"end_offset": end_offset, "high_watermark": end_offset}
+    assert read_for_consumer(log, 0, 1 << 20, min_one=True, **limits).may_grow == may_grow

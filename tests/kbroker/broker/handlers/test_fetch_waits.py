@@ -81,6 +81,22 @@ async def test_a_fetch_waits_only_while_it_has_less_than_min_bytes(
     assert offsets(only(response)) == [(0, 0)]
 
 
+@pytest.mark.parametrize(("offset", "seconds"), [(0, 0), (1, 60)])
+async def test_a_fetch_waits_for_min_bytes_only_in_the_last_segment(
+    path, autojump_clock, offset, seconds
+):
+    partition = path.add("t")
+    fill(partition, 1)
+    partition.log.roll(NOW_MS)
+    fill(partition, 1)
+    want = wanted()
+    want.fetch_offset = offset
+    result = fetch.handle(request(want, wait_ms=60_000, min_bytes=9 * ONE), path.context(1, LATEST))
+    response = result if isinstance(result, FetchResponse) else await result
+    assert trio.current_time() == pytest.approx(seconds)
+    assert offsets(only(response)) == [(offset, offset)]
+
+
 async def test_a_fetch_that_the_broker_has_shortened_does_not_wait_for_min_bytes(path):
     compacted = LogConfig(cleanup_policy=frozenset({"compact"}))
     partition = path.add("t", config=compacted)
