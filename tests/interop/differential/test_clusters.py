@@ -30,10 +30,12 @@ TIMING = {key: value for key, value in SETTINGS.items() if key != "node.id"}
 NO_FAILOVER = dict.fromkeys(
     ("controller.quorum.fetch.timeout.ms", "broker.session.timeout.ms"), str(int(TIMEOUT_S * 1000))
 )
-# It can also stretch a scenario beyond the session of a streams member that sends no heartbeat.
-LONG_SESSIONS = dict.fromkeys(
-    ("group.streams.session.timeout.ms", "group.streams.max.session.timeout.ms"), "600000"
-)
+# It can also stretch a scenario beyond the session of a member that sends no heartbeat.
+LONG_SESSIONS = {
+    f"group.{kind}.{key}": "600000"
+    for kind in ("consumer", "share", "streams")
+    for key in ("session.timeout.ms", "max.session.timeout.ms")
+}
 
 
 @pytest.fixture
