@@ -348,6 +348,7 @@ async def ends_around_a_write(caller, _):
     for topic, write in writes.items():
         before = await ends(topic)
         await write()
+        await trio.sleep(0.2)  # the producer's new epoch aborts its transaction in the background
         seen[topic] = before, await ends(topic)
     return seen
 
