@@ -101,6 +101,7 @@ MUTANTS = [
         "return not partition.is_replicated or set(partition.replicas) <= set(partition.isr)",
         "return True",
         nodes=3,
+        scenario="test_a_tombstone_expires_on_no_replica_until_the_one_that_was_away_has_it",
     ),
     Mutant(
         "compaction removes the first batch of a leader epoch",
