@@ -400,3 +400,40 @@ async def test_an_append_just_before_a_long_poll_starts_waiting_completes_it(
     fill(partition, 1)
     assert offsets(only(await answer)) == [(0, 0)]
     assert trio.current_time() == 0
+
+
+def two_segments(partition: Partition) -> None:
+    fill(partition, 1, 1)
+    partition.log.roll(NOW_MS)
+    fill(partition, 1)
+
+
+async def test_a_fetch_that_its_size_limit_ends_in_a_closed_segment_does_not_wait(path):
+    two_segments(path.add("t"))
+    asked = request(wanted(bytes_max=ONE), wait_ms=60_000, min_bytes=9 * ONE)
+    assert offsets(only(send(path, asked))) == [(0, 0)]
+
+
+async def test_a_follower_does_not_wait_for_min_bytes_in_a_closed_segment(path):
+    two_segments(path.add("t", replicas=(NODE_ID, 2)))
+    asked = request(wanted(), replica_id=2, wait_ms=60_000, min_bytes=9 * ONE)
+    assert offsets(only(send(path, asked))) == [(0, 0), (1, 1)]
+
+
+async def test_a_long_poll_ends_when_the_rest_of_a_closed_segment_is_committed(
+    path, autojump_clock
+):
+    partition = path.add("t", replicas=(NODE_ID, 2))
+    two_segments(partition)
+    delayed = waiting(path, request(wanted(), wait_ms=60_000, min_bytes=9 * ONE))
+    note_follower_fetch(partition, 2, -1, end_offset=3, start_offset=0)
+    assert offsets(only(await delayed)) == [(0, 0), (1, 1)]
+    assert trio.current_time() == 0
+
+
+async def test_a_batch_that_does_not_fit_in_the_last_segment_ends_no_wait(path, autojump_clock):
+    for index in range(2):
+        fill(path.add("t", index), 1)
+    asked = request(wanted(), wanted(index=1, bytes_max=1), wait_ms=60_000, min_bytes=9 * ONE)
+    await waiting(path, asked)
+    assert trio.current_time() == pytest.approx(60)
