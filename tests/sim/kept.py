@@ -14,7 +14,7 @@ from .faults.features import (
     OPERATOR,
     RANDOM_TURNS,
 )
-from .faults.mistakes import EMPTY_VOLUME, NEW_DISKS, REMOVED_LOG, UNREGISTERED
+from .faults.mistakes import EMPTY_VOLUME, LEFT_OUT, NEW_DISKS, REMOVED_LOG, UNREGISTERED
 from .storms.aimed_storm import AimedStorm
 from .storms.consumer_storm import ConsumerStorm
 from .storms.long_storm import LongStorm
@@ -372,5 +372,16 @@ KEPT = {
         ),
         release="3.9",
         features=(AGE, BUSY_STARTS, RANDOM_TURNS),
+    ),
+    "a coordinator that had been paused confirmed a deletion of nothing": StreamsStorm(
+        608236765,
+        (
+            *(Fault(3.384, "cut", 0.688, 3), Fault(7.306, "slow disk", 7.044, 2)),
+            *(Fault(5.505, "kill", 0.416, 2), Fault(2.655, "stop all", 0.763, 1)),
+            *(Fault(1.197, "slow", 7.909, 1), Fault(3.715, "pause", 5.391, 3)),
+            *(Fault(5.064, LEFT_OUT, 1.84, 4), Fault(8.963, "power loss of all nodes", 0.996, 1)),
+        ),
+        nodes=4,
+        features=(OPERATOR, MISTAKES, BUSY_STARTS, DEFAULT_SYNC, RANDOM_TURNS),
     ),
 }

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.types import SHARE
 from kbroker.broker.errors import refusal
+from kbroker.broker.requests.group_leadership import require_leadership
 from kbroker.wire.messages.delete_groups import (
     DeletableGroupResult,
     DeleteGroupsRequest,
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
 
 async def handle(request: DeleteGroupsRequest, ctx: RequestContext) -> DeleteGroupsResponse:
     """Delete the state of the share groups first. A group stays if its state does."""
+    await require_leadership(request.groups_names, ctx)
     errors: dict[str, ErrorCode] = {}
     for group_id in ctx.services.groups.of_type(SHARE, request.groups_names):
         try:

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.broker.requests.group_leadership import require_leadership
 from kbroker.broker.requests.parts import NAME, each_once
 from kbroker.broker.requests.results import completed
 from kbroker.wire.errors import ErrorCode
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 
 async def handle(request: OffsetDeleteRequest, ctx: RequestContext) -> OffsetDeleteResponse:
     """Ask the coordinator even if no topic exists, since a group error takes precedence."""
+    await require_leadership([request.group_id], ctx)
     image = ctx.services.image
     unknown: list[OffsetDeleteResponseTopic] = []
     known: list[OffsetDeleteRequestTopic] = []

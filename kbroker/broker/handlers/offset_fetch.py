@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.group.errors import fetch_error
 from kbroker.broker.errors import refusal
+from kbroker.broker.requests.group_leadership import require_leadership
 from kbroker.broker.requests.results import completed
-from kbroker.broker.requests.services import CloseConnection
 from kbroker.turns.steps import at_once, converted, keep
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
@@ -55,14 +55,8 @@ def handle(
 
 
 async def _prove_and_fetch(request: OffsetFetchRequest, ctx: RequestContext) -> OffsetFetchResponse:
-    """Fetch offsets at a broker that may have been fenced. Raises CloseConnection.
-
-    No error code makes every client ask again: aiokafka takes a group's error for "no offset", and
-    librdkafka stops at NOT_COORDINATOR. After a lost connection, they look for the coordinator.
-    """
-    group_ids = [group.group_id for group in _groups(request, ctx.api_version)]
-    if not await ctx.services.groups.prove_leadership(group_ids, ctx.turns):
-        raise CloseConnection("this broker may have been replaced as the group's coordinator")
+    """Fetch offsets at a broker that may have been fenced. Raises CloseConnection."""
+    await require_leadership([group.group_id for group in _groups(request, ctx.api_version)], ctx)
     response: OffsetFetchResponse = await completed(_fetch_all(request, ctx))
     return response
 

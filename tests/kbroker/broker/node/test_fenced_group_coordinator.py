@@ -1,4 +1,4 @@
-"""A group coordinator that may have been fenced returns the latest offsets, or no response."""
+"""A group coordinator that may have been fenced responds by the latest offsets, or not at all."""
 
 import pytest
 import trio
@@ -6,7 +6,9 @@ import trio
 from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
+from kbroker.wire.messages.offset_delete import OffsetDeleteResponse
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
@@ -90,6 +92,49 @@ def test_a_coordinator_that_was_frozen_does_not_tell_an_old_offset():
         await commit(cluster, NEW, 20)
         cluster.node(OLD).resume()
         assert await fetch(cluster, OLD) == CLOSED
+
+    run(story, more=SETTINGS)
+
+
+DELETIONS = pytest.mark.parametrize(
+    ("deletion", "response"),
+    [
+        (request_for.delete_offsets(GROUP, {TOPIC: [0]}), OffsetDeleteResponse),
+        (DeleteGroupsRequest(groups_names=[GROUP]), DeleteGroupsResponse),
+    ],
+    ids=["offset", "group"],
+)
+
+
+@DELETIONS
+@pytest.mark.parametrize("release", [None, "3.9"])
+def test_a_cut_off_coordinator_does_not_say_that_nothing_is_left_to_delete(
+    release, deletion, response
+):
+    async def story(cluster):
+        await begin(cluster)
+        async with calling(cluster, OLD) as caller:
+            await caller.call(deletion, response, 0)
+        await trio.sleep(1)  # 3.9 responds before the deletion is replicated
+        cluster.network.cut([OLD], [NEW, CONTROLLER])
+        await commit(cluster, NEW, 20)
+        async with calling(cluster, OLD) as caller:
+            with pytest.raises(ConnectionEnded):
+                await caller.call(deletion, response, 0)
+        assert await fetch(cluster, NEW) == 20
+
+    run(story, release, SETTINGS)
+
+
+@DELETIONS
+def test_a_coordinator_deletes_while_the_controller_is_down(deletion, response):
+    async def story(cluster):
+        await begin(cluster)
+        cluster.node(CONTROLLER).kill()
+        await trio.sleep(2 * SESSION_S)
+        async with calling(cluster, OLD) as caller:
+            await caller.call(deletion, response, 0)
+        assert await fetch(cluster, OLD) == -1
 
     run(story, more=SETTINGS)
 
