@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.broker.requests.group_leadership import require_leadership
 from kbroker.broker.requests.refusal import refuse_with_message
 from kbroker.broker.share_delivery.checks import check_enabled
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -25,6 +26,7 @@ async def handle(
     check_enabled(ctx.services.image)
     if not request.group_id:
         raise RequestError(ErrorCode.INVALID_GROUP_ID)
+    await require_leadership([request.group_id], ctx)
     known = ctx.services.image.topics
     names = [each.topic_name for each in request.topics]
     name_of = {known[name].topic_id: name for name in names if name in known}

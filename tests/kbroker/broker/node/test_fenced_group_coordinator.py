@@ -3,10 +3,15 @@
 import pytest
 import trio
 
+from kbroker.common.java_order import string_hash
 from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
+from kbroker.wire.messages.delete_share_group_offsets import (
+    DeleteShareGroupOffsetsRequest,
+    DeleteShareGroupOffsetsResponse,
+)
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_delete import OffsetDeleteResponse
 from kbroker.wire.messages.offset_fetch import (
@@ -124,6 +129,64 @@ def test_a_cut_off_coordinator_does_not_say_that_nothing_is_left_to_delete(
         assert await fetch(cluster, NEW) == 20
 
     run(story, release, SETTINGS)
+
+
+@pytest.mark.parametrize(
+    ("deletion", "response"),
+    [
+        (request_for.delete_offsets(GROUP, {TOPIC: [0]}), OffsetDeleteResponse),
+        (DeleteGroupsRequest(groups_names=["b", GROUP, "c"]), DeleteGroupsResponse),
+    ],
+    ids=["offset", "group"],
+)
+def test_a_deletion_needs_a_proof_for_the_partition_of_each_of_its_groups(deletion, response):
+    async def story(cluster):
+        await cluster.ready()
+        index = string_hash(GROUP) % 5
+        assert index not in {abs(string_hash(name)) % 5 for name in ("b", "c", TOPIC)}
+        replicas = [[OLD, NEW] if each == index else [LEADER, NEW] for each in range(5)]
+        await create_on(cluster, *replicas, name=CONSUMER_OFFSETS)
+        await create_on(cluster, [LEADER])
+        await trio.sleep(0.5)
+        cluster.network.cut([OLD], [NEW, CONTROLLER])
+        await commit(cluster, NEW, 20)
+        async with calling(cluster, OLD) as caller:
+            with pytest.raises(ConnectionEnded):
+                await caller.call(deletion, response, 0)
+
+    run(story, more=SETTINGS | {"offsets.topic.num.partitions": "5"})
+
+
+@DELETIONS
+def test_a_deletion_without_a_proof_deletes_nothing(deletion, response):
+    async def story(cluster):
+        await begin(cluster)
+        cluster.node(CONTROLLER).kill()
+        cluster.network.cut([OLD], [NEW])
+        await trio.sleep(2 * SESSION_S)
+        async with calling(cluster, OLD) as caller:
+            with pytest.raises(ConnectionEnded):
+                await caller.call(deletion, response, 0)
+        cluster.network.heal()
+        await trio.sleep(SESSION_S)
+        assert await fetch(cluster, OLD) == 10
+
+    run(story, more=SETTINGS)
+
+
+def test_a_cut_off_coordinator_does_not_respond_to_a_deletion_of_a_share_groups_offsets():
+    async def story(cluster):
+        await begin(cluster)
+        deletion = DeleteShareGroupOffsetsRequest(group_id="shared")
+        async with calling(cluster, OLD) as caller:
+            response = await caller.call(deletion, DeleteShareGroupOffsetsResponse)
+            assert response.error_code == ErrorCode.GROUP_ID_NOT_FOUND
+            cluster.network.cut([OLD], [NEW, CONTROLLER])
+            await commit(cluster, NEW, 20)
+            with pytest.raises(ConnectionEnded):
+                await caller.call(deletion, DeleteShareGroupOffsetsResponse)
+
+    run(story, more=SETTINGS)
 
 
 @DELETIONS
