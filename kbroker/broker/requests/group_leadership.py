@@ -1,4 +1,4 @@
-"""Keeps a group coordinator that may have been replaced from responding by its old state.
+"""Keeps a group coordinator that may have been replaced from answering with outdated offsets.
 
 A response that needs a write is safe, since the write would not be committed. This is for those
 that may need none: a read of offsets, or a deletion that finds nothing to delete.

@@ -1,4 +1,4 @@
-"""A group coordinator that may have been fenced responds by the latest offsets, or not at all."""
+"""A group coordinator that may have been fenced uses the latest offsets, or does not respond."""
 
 import pytest
 import trio
@@ -136,8 +136,9 @@ def test_a_cut_off_coordinator_does_not_say_that_nothing_is_left_to_delete(
     [
         (request_for.delete_offsets(GROUP, {TOPIC: [0]}), OffsetDeleteResponse),
         (DeleteGroupsRequest(groups_names=["b", GROUP, "c"]), DeleteGroupsResponse),
+        (DeleteShareGroupOffsetsRequest(group_id=GROUP), DeleteShareGroupOffsetsResponse),
     ],
-    ids=["offset", "group"],
+    ids=["offset", "group", "share offsets"],
 )
 def test_a_deletion_needs_a_proof_for_the_partition_of_each_of_its_groups(deletion, response):
     async def story(cluster):
