@@ -21,7 +21,6 @@ record is added to the topic's `retention.ms`. That record then stays as long as
 
 from __future__ import annotations
 
-import hashlib
 import json
 import os
 from contextlib import suppress
@@ -125,8 +124,9 @@ class Seed:
     extents: dict[str, Extent] = field(default_factory=dict)
     # The topics without those whose partitions only follow from their records.
     described: Sequence[TopicArgument] = ()
-    # Of each topic's lines, to tell an edit. Those of its records would change with a schema.
-    digests: dict[str, str] = field(default_factory=dict)
+    paths: Sequence[str] = ()  # of the files that it was read from
+    # The records before schemas have encoded them, if any have. Those stay when a schema changes.
+    unencoded: dict[str, list[Entry]] = field(default_factory=dict)
 
     def after(self, topics: Sequence[TopicArgument]) -> Seed:
         """Return a copy with `topics` listed first, so that they override those of equal name."""
@@ -135,24 +135,26 @@ class Seed:
 
 @PROCESS.postponing_collections()
 def read_seed(
-    path: str | None,
+    paths: str | Sequence[str] | None,
     encode: Callable[[Seed], Seed] | None = None,
     fill: Callable[[str], str] = str,
 ) -> Seed:
-    """Read initial topics and records from a `--seed` file. Raises UserError, naming the line.
+    """Read initial topics and records from `--seed` files. Raises UserError, naming the line.
 
     `encode` encodes the records with their schemas, and is None without a schema registry. `fill`
-    replaces placeholders in the file's text. Without a `path`, the result is empty.
+    replaces placeholders in the text. Several files are read like one that joins them.
     """
-    if path is None:
+    if paths is None:
         return Seed()
+    paths = [paths] if isinstance(paths, str) else paths
     topics: dict[str, TopicArgument] = {}
     defaults: dict[str, Fields] = {}
     schemas: list[SchemaLine] = []
     entry_lines: list[_Line] = []
     notes = seed_notes()
     may_be_expired: set[str] = set()
-    for position, (where, fields) in enumerate(_objects(path, fill)):
+    objects = ((path, *each) for path in paths for each in read_objects(path, fill))
+    for position, (path, where, fields) in enumerate(objects):
         if _is_schema_line(fields):
             _check_names(fields, SCHEMA_LINE_FIELDS, where)
             if encode is None:
@@ -173,7 +175,6 @@ def read_seed(
             if fields.get("allow_expired"):
                 may_be_expired.add(name)
     records: dict[str, list[Entry]] = {}
-    digests = _digests(entry_lines, defaults)
     for name, lines in groupby(entry_lines, itemgetter(2)):
         own = defaults.get(name, {})
         keeps_ids = own.get("keep_schema_ids", False)
@@ -192,7 +193,7 @@ def read_seed(
         schemas,
         extents=extents,
         described=described,
-        digests=digests,
+        paths=paths,
     )
     return encode(seed) if schemas and encode else seed
 
@@ -213,7 +214,7 @@ def seed_files(path: str) -> list[str]:
     """
     paths = [path]
     with suppress(UserError):
-        for _, fields in _objects(path):
+        for _, fields in read_objects(path):
             if _is_schema_line(fields) and isinstance(fields.get("file"), str):
                 paths.append(schema_path(path, fields["file"]))
     return list(dict.fromkeys(map(os.path.abspath, paths)))
@@ -365,7 +366,7 @@ def _check_old_format(batch: Batch, where: str) -> None:
             raise InvalidArgument(f"{where}: a batch of format {batch.format} cannot have {what}.")
 
 
-def _objects(path: str, fill: Callable[[str], str] = str) -> Iterator[tuple[str, object]]:
+def read_objects(path: str, fill: Callable[[str], str] = str) -> Iterator[tuple[str, object]]:
     """Yield (location, JSON object) for each object in a `--seed` file. Raises UserError."""
     # Not splitlines, which also splits at characters that a JSON string may contain.
     text = fill(read_text(path, "The seed", "surrogateescape"))
@@ -401,15 +402,6 @@ def _entries(
                 f"{notes.advise(context.topic, 'keep_schema_ids', True)}."
             )
         yield entry
-
-
-def _digests(entry_lines: Iterable[_Line], defaults: dict[str, Fields]) -> dict[str, str]:
-    hashes = {}
-    for _, _, name, fields in entry_lines:
-        if name not in hashes:
-            hashes[name] = hashlib.sha256(ascii(sorted(defaults.get(name, {}).items())).encode())
-        hashes[name].update(ascii(sorted(fields.items())).encode())
-    return {name: each.hexdigest() for name, each in hashes.items()}
 
 
 def _extent(entries: Sequence[Entry]) -> Extent:

@@ -66,7 +66,8 @@ def encode_seed(seed: Seed) -> Seed:
         raise UserError(f"A seed cannot have both schemas and records for {SCHEMAS_TOPIC}.")
     registrar = _Registrar(seed, State())
     planter = _Planter(seed, registrar.changes)
-    return replace(seed, records=registrar.encoded(seed.records), plant_schemas=planter.plant)
+    records = registrar.encoded(seed.records)
+    return replace(seed, records=records, unencoded=seed.records, plant_schemas=planter.plant)
 
 
 @dataclass(frozen=True, slots=True)

@@ -65,8 +65,10 @@ def add_companion_options(parser: argparse.ArgumentParser) -> None:
     add_allowed_hosts(parser)
     parser.add_argument(
         "--seed",
+        action="append",
         metavar="FILE",
-        help="at the start, load the topics and records in this seed file of JSON lines",
+        help="at the start, load the topics and records in this seed file of JSON lines; can be "
+        "repeated",
     )
     # These three are short for --set, so that they reach the nodes of a cluster like any key.
     as_key: dict[str, Any] = {"dest": "set", "default": argparse.SUPPRESS}

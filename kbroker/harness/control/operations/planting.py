@@ -22,6 +22,7 @@ from kbroker.harness.control.seed import records_of
 from kbroker.wire.codes import ConfigSource
 
 from .records import partitions_of
+from .text_digests import text_digests
 from .topics import create_all
 from .writing import offsets_needed, write_entries
 
@@ -56,6 +57,8 @@ async def plant_seed(hub: Hub) -> None:
     stored = await ask_all(hub.select(None), Calls.read_seed_notes) if seed.records else {}
     keepers = [hub.nodes[node_id] for node_id, each in stored.items() if each is not None]
     notes = {key: digest for each in stored.values() for key, digest in (each or {}).items()}
+    found = text_digests(seed.paths) if keepers else {}
+    current = {topic: each[-1] for topic, each in found.items()}
     async with hub.client() as cluster:
 
         async def note(digests: dict[str, str]) -> None:
@@ -68,21 +71,23 @@ async def plant_seed(hub: Hub) -> None:
             await cluster.refresh(None)
             ids = {each.topic_id.hex() for each in cluster.topics.values()}
             notes = {key: digest for key, digest in notes.items() if key in ids}
-        unwritten = await _unwritten_topics(cluster, seed, notes)
+        unwritten = await _unwritten_topics(cluster, seed, notes, current)
         for topic in unwritten:
             if (extent := seed.extents.get(topic)) is not None:
                 await _fit(hub, cluster, topic, extent, may_grow=counts[topic] is None)
         records, wanted = seed.records, [each for each in unwritten if each in seed.records]
         if (plant := seed.plant_schemas) is not None:
             records = await plant(cluster, hub.spread_metadata, wanted) or records
-        await note({t: d for t, d in seed.digests.items() if t in seed.records and t not in wanted})
+        await note({t: d for t, d in current.items() if t in seed.records and t not in wanted})
         for topic in wanted:
             await note({topic: ""})
             await write_entries(hub, cluster, topic, records[topic])
-            await note({topic: seed.digests.get(topic, "")})
+            await note({topic: current.get(topic, "")})
 
 
-async def _unwritten_topics(cluster: Cluster, seed: Seed, notes: SeedNotes) -> list[str]:
+async def _unwritten_topics(
+    cluster: Cluster, seed: Seed, notes: SeedNotes, digests: dict[str, str]
+) -> list[str]:
     """List the seed's topics that were never written to. Raises ControlError if another differs."""
     unwritten = []
     for topic in {**seed.records, **seed.extents}:
@@ -91,7 +96,10 @@ async def _unwritten_topics(cluster: Cluster, seed: Seed, notes: SeedNotes) -> l
             unwritten.append(topic)
             continue
         noted = notes.get(cluster.topics[topic].topic_id.hex())
-        if topic in seed.records and (problem := await _problem(cluster, seed, topic, noted, ends)):
+        is_edited = noted and noted != digests.get(topic)
+        if topic in seed.records and (
+            problem := _EDITED if is_edited else await _problem(cluster, seed, topic, noted, ends)
+        ):
             raise ControlError(
                 f"Topic {topic!r} has {problem}. To seed it again, start with an empty data "
                 "directory, or start without the seed and delete the topic. To keep it as it is, "
@@ -106,8 +114,6 @@ async def _problem(
     cluster: Cluster, seed: Seed, topic: str, noted: str | None, ends: dict[TopicPartition, int]
 ) -> str | None:
     """Say what a written topic has in place of the seed's records, or return None."""
-    if noted and noted != seed.digests.get(topic):
-        return _EDITED
     entries = seed.records[topic]
     # The records may have been written when the topic had fewer partitions, and so fewer markers.
     spare = sum(ends.values()) - min(offsets_needed(entries, each) for each in {1, len(ends)})
