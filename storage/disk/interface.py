@@ -171,8 +171,8 @@ class Disk(Protocol):
         """Return a directory's sorted names. Raises FileNotFoundError if it is missing."""
         ...
 
-    def make_dir(self, path: str) -> None:
-        """Create the directory and its parents, unless it exists. New ones are private."""
+    def make_dir(self, path: str, mode: int = 0o777) -> None:
+        """Create the directory and its parents, unless it exists. `mode` is not the parents'."""
         ...
 
     def rename(self, old: str, new: str) -> None:

@@ -221,9 +221,9 @@ class PlainDisk:
         except OSError as error:
             raise disk_error(path, error) from error
 
-    def make_dir(self, path: str) -> None:
+    def make_dir(self, path: str, mode: int = 0o777) -> None:
         try:
-            files.make_private_directory(path)
+            files.make_directory(path, mode)
         except OSError as error:
             raise type(_creation_error(path, error))(path, _why_not_made(path, error)) from error
 

@@ -12,6 +12,7 @@ from kbroker.storage.checkpoint.checkpoint_files import (
     read_meta_properties,
 )
 from kbroker.storage.errors import DiskError, StorageError
+from kbroker.system.files import PRIVATE_DIRECTORY
 
 from .directory_contents import ForeignLogDir, check_contents, check_owner, find_partition_dirs
 from .hosted_logs import HostedLogs
@@ -42,7 +43,7 @@ def open_log_dir(
     if not disk.is_dir(path):
         if disk.exists(path):
             raise DiskError(path, "it is not a directory")
-        disk.make_dir(path)
+        disk.make_dir(path, PRIVATE_DIRECTORY)
     check_contents(disk, path)
     lock = disk.lock(path)
     try:

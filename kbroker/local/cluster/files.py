@@ -22,6 +22,7 @@ from kbroker.local.secure import SECURE_DIR
 from kbroker.local.secure.clients import command_config
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import StorageError
+from kbroker.system.files import PRIVATE_DIRECTORY
 
 from .layout import PID_FILE, cluster_keys, node_ids, node_keys, refusal
 
@@ -91,7 +92,9 @@ def write_nodes(
             keys["broker.rack"] = racks[position % len(racks)]
         text = _HEADER + properties_text(cluster_keys(len(ports), settings) | keys)
         try:
-            OsDisk().make_dir(node.directory)
+            # Only the cluster's directory is private. A node would make its own data so too.
+            OsDisk().make_dir(directory, PRIVATE_DIRECTORY)
+            OsDisk().make_dir(node.data)
             update_private(node.config, text.encode("ascii"))  # the settings may hold passwords
             OsDisk().fsync_dir(node.directory)
         except (StorageError, OSError) as error:

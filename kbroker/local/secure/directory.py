@@ -23,7 +23,7 @@ from kbroker.local.private_files import (
     update_private,
     write_private,
 )
-from kbroker.system.files import is_shared, make_private_directory
+from kbroker.system.files import PRIVATE_DIRECTORY, is_shared, make_directory
 
 from . import SECRETS_FILE, USERS
 from .clients import CA_FILE, command_config, login_settings
@@ -54,7 +54,7 @@ def open_directory(directory: str, hosts: Sequence[str] = ()) -> Secrets:
     """
     path = f"{directory}/{SECRETS_FILE}"
     try:
-        make_private_directory(directory)
+        make_directory(directory, PRIVATE_DIRECTORY)
         if not os.path.exists(path):
             _create(directory, hosts)
         found = _read(path)

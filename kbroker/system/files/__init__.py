@@ -24,6 +24,8 @@ O_NOFOLLOW = _system.O_NOFOLLOW
 O_NONBLOCK = _system.O_NONBLOCK
 UNLOCKS_LATE = _system.UNLOCKS_LATE
 
+PRIVATE_DIRECTORY = 0o700  # the one mode that `os.mkdir` also applies on Windows
+
 native_path = _system.native_path
 open_descriptor = _system.open_descriptor
 read_at = _system.read_at
@@ -58,27 +60,12 @@ default_temporary_root = _system.default_temporary_root
 scratch_file = _system.scratch_file
 
 
-def make_private_directory(path: str) -> None:
-    """Create a directory and its missing parents for the owner alone. Existing ones stay as is."""
-    # `os.makedirs` would give the mode only to the last one.
-    try:
-        _make_one(path)  # the parents usually exist
-    except FileNotFoundError:
-        missing = [path]
-        while (parent := os.path.dirname(missing[-1])) not in ("", missing[-1]):
-            if os.path.exists(native_path(parent)):
-                break
-            missing.append(parent)
-        for each in reversed(missing):
-            _make_one(each)
+def make_directory(path: str, mode: int = 0o777) -> None:
+    """Create a directory with `mode`, and its missing parents. Existing ones stay as they are.
 
-
-def _make_one(path: str) -> None:
-    try:
-        os.mkdir(native_path(path), 0o700)
-    except OSError:  # for one that exists, some systems report EACCES or EROFS
-        if not os.path.isdir(native_path(path)):
-            raise
+    Only the umask limits the parents, since the directory may be given to another user later.
+    """
+    os.makedirs(native_path(path), mode, exist_ok=True)
 
 
 def replace(old: str, new: str) -> None:

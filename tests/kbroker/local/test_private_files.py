@@ -3,18 +3,25 @@
 import json
 import os
 import stat
-import subprocess
 import sys
+from argparse import Namespace
+from functools import partial
+from pathlib import Path
+from random import Random
 
 import pytest
 
+from kbroker.cli import main
 from kbroker.cli.shared.hosting.hub_file import read_hub_file
+from kbroker.cli.shared.hosting.service import run_service
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.agent.files import write_files
 from kbroker.local.cluster.files import write_nodes
 from kbroker.local.cluster.layout import Ports
 from kbroker.local.secure.directory import open_directory
 from kbroker.storage.disk.os_disk import OsDisk
+from kbroker.storage.log_config import LogConfig
+from kbroker.storage.log_dir.startup import open_log_dir
 from tests.kit.signals import needs_posix
 
 
@@ -42,28 +49,77 @@ def test_rewriting_a_world_readable_server_properties_makes_it_private(tmp_path)
     assert mode(node.config) == 0o600
 
 
-@needs_posix("file modes")
-@pytest.mark.parametrize(
-    "create",
-    [
-        OsDisk().make_dir,
-        lambda path: write_nodes(path, [Ports(1, 2)], {}, []),
-        lambda path: write_files([], dict.fromkeys([os.path.dirname(path), path])),
-        lambda path: subprocess.run(
-            [sys.executable, "-m", "kbroker", "format", "--set", f"log.dirs={path}"], check=True
-        ),
-    ],
-    ids=["serve", "cluster start", "restore", "format"],
+def create_partition(path):
+    log_dir = open_log_dir(OsDisk(), path, rng=Random(0), now_ms=0)
+    log_dir.open_log("orders", 0, LogConfig(), now_ms=0)
+    log_dir.close()
+
+
+def serve(path):
+    run_service(Namespace(detach=False), path, partial(create_partition, path))
+
+
+def start_cluster(path):
+    (node,) = write_nodes(path, [Ports(1, 2)], {}, [])
+    serve(node.data)
+
+
+def format_node(path):
+    assert main(["format", "--set", f"log.dirs={path}"]) == 0
+
+
+def restore(path):
+    create_partition(path)
+    write_files([path], {f"{path}/restored-0": None})
+
+
+creating_data = pytest.mark.parametrize(
+    "create", [create_partition, serve, start_cluster, format_node, restore]
 )
-def test_new_directories_and_their_new_parents_are_private_and_others_keep_their_mode(
-    tmp_path, create
+
+
+def modes_of_directories(path):
+    return {mode(each) for each in path.rglob("*") if each.is_dir()}
+
+
+@needs_posix("file modes")
+@creating_data
+@pytest.mark.parametrize("ending", ["", "/"])
+def test_a_new_data_directory_is_private_and_its_new_parents_follow_the_umask(
+    tmp_path, create, ending
 ):
-    tmp_path.chmod(0o775)
-    create(f"{tmp_path}/parent/data")
-    OsDisk().make_dir(str(tmp_path))
-    assert (tmp_path / "parent/data").is_dir()
-    assert {mode(each) for each in tmp_path.rglob("*") if each.is_dir()} == {0o700}
-    assert mode(tmp_path) == 0o775
+    os.umask(0o022)
+    create(f"{tmp_path}/srv/kafka/data{ending}")
+    paths = [tmp_path / each for each in ("srv", "srv/kafka", "srv/kafka/data")]
+    assert list(map(mode, paths)) == [0o755, 0o755, 0o700]
+
+
+@needs_posix("file modes")
+@creating_data
+@pytest.mark.parametrize(
+    ("volume", "umask", "expected"),
+    [(0o777, 0o022, 0o755), (0o2775, 0o027, 0o750), (0o755, 0o077, 0o700)],
+    ids=["mounted", "of a group", "strict umask"],
+)
+def test_a_volume_keeps_its_mode_and_only_the_secrets_in_it_are_private(
+    tmp_path, create, volume, umask, expected
+):
+    tmp_path.chmod(volume)
+    os.umask(umask)
+    create(str(tmp_path))
+    assert mode(tmp_path) == volume
+    inherited = volume & stat.S_ISGID if sys.platform == "linux" else 0
+    assert modes_of_directories(tmp_path) == {expected | inherited}
+    for path in filter(Path.is_file, tmp_path.rglob("*")):
+        is_secret = path.name == "server.properties" or path.parent.name == "__cluster_metadata-0"
+        assert mode(path) == (0o600 if is_secret else 0o644 & ~umask), path
+
+
+@needs_posix("file modes")
+def test_a_new_directory_of_secrets_is_private_and_its_new_parents_are_not(tmp_path):
+    os.umask(0o022)
+    open_directory(f"{tmp_path}/etc/secure")
+    assert [mode(tmp_path / "etc"), mode(tmp_path / "etc/secure")] == [0o755, 0o700]
 
 
 @needs_posix("file modes")

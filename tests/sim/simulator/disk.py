@@ -502,7 +502,7 @@ class PosixDisk:
         self.call("list_dir", path)
         return sorted(self._directory(path).seen)
 
-    def make_dir(self, path: str) -> None:
+    def make_dir(self, path: str, mode: int = 0o777) -> None:
         directory = self._root
         for name in _parts(path):
             node = directory.seen.get(self._stored(directory, name))

@@ -15,6 +15,7 @@ from kbroker.local.pid_file import hold_pid_file
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import StorageError
 from kbroker.storage.log_dir.directory_contents import LOG_FILE_NAME
+from kbroker.system.files import PRIVATE_DIRECTORY
 
 if TYPE_CHECKING:
     import argparse
@@ -40,7 +41,7 @@ def run_service(
     if directory is None:
         return _detach_temporarily(arguments, service) if arguments.detach else service()
     try:
-        OsDisk().make_dir(directory)
+        OsDisk().make_dir(directory, PRIVATE_DIRECTORY)
     except StorageError as error:
         raise UserError(f"{error}.") from error
     if arguments.detach and os.environ.pop(DETACHED_VARIABLE, None) is None:

@@ -16,7 +16,7 @@ from kbroker.storage.disk.os_disk import OsDisk, creation_mode
 from kbroker.storage.errors import DiskError
 from kbroker.storage.file_names import LOG, parse_partition_dir
 from kbroker.storage.log_dir.directory_contents import is_kafkas_file
-from kbroker.system.files import make_private_directory, native_path, open_descriptor
+from kbroker.system.files import make_directory, native_path, open_descriptor
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -70,7 +70,7 @@ def write_files(log_dirs: Iterable[str], files: Files) -> None:
             _remove(path, entry)  # not overwritten: the stopped broker may still have it open
     for path, content in missing.items():
         if content is None:
-            make_private_directory(path)
+            make_directory(path)
         else:
             flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
             with open(open_descriptor(path, flags, creation_mode(path)), "wb") as file:

@@ -28,7 +28,7 @@ from kbroker.storage.checkpoint.checkpoint_files import (
 from kbroker.storage.file_names import GAPS, TXN_WITNESS, checked_name
 from kbroker.storage.loader.clean_shutdown_sizes import SIZES_FILE
 from kbroker.storage.log_dir.case_collisions import MERGED_FILE
-from kbroker.system.files import make_private_directory, native_path
+from kbroker.system.files import PRIVATE_DIRECTORY, make_directory, native_path
 
 from .log_ends import ends_of_files
 from .story import NO_STORY, TEXT_MAX, Story, checked_story
@@ -110,7 +110,7 @@ def write_archive(directory: str, manifest: Manifest, files: Files) -> str:
         archive.writestr(MANIFEST, text.encode(errors="backslashreplace"))
         for path, each in files.items():
             archive.writestr(f"{path}/" if each is None else path, each or b"")
-    make_private_directory(directory)
+    make_directory(directory, PRIVATE_DIRECTORY)
     write_private(path := pending_path(directory, name), content.getvalue())
     return path
 
