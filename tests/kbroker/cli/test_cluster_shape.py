@@ -132,7 +132,6 @@ def test_topics_are_refused_if_the_launcher_cannot_log_in():
 
 def test_a_cluster_directory_opens_only_with_its_own_ids(tmp_path):
     written(tmp_path, "--node-ids 0,5")
-    (tmp_path / "node0/data").mkdir()
     (tmp_path / "node0/data/meta.properties").write_text("cluster.id=mine\n")
     assert cluster_id_of(str(tmp_path), [5, 0]) == "mine"
     for ids in ([1, 2], [0], [0, 5, 6]):
