@@ -46,9 +46,9 @@ def decode_with_encoding(
     raise UnicodeError(f"line {line} {problem}. Save the file as UTF-8.")
 
 
-def decode_text(content: bytes) -> str:
+def decode_text(content: bytes, errors: str = "strict") -> str:
     """Decode a file as UTF-8, or as its byte order mark says. Raises UnicodeError."""
-    return decode_with_encoding(content)[0]
+    return decode_with_encoding(content, errors=errors)[0]
 
 
 def count_text(number: int, noun: str, plural: str | None = None) -> str:

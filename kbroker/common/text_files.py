@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from .inputs import UserError
-from .text import decode_with_encoding
+from .text import decode_text
 
 FILE_BYTES_MAX: Final = 256 * 1024 * 1024
 
@@ -28,6 +28,6 @@ def read_text(path: str, option: str, errors: str = "strict") -> str:
     `errors` is Python's handler for bytes that are not UTF-8.
     """
     try:
-        return decode_with_encoding(read_bytes(path, option), errors=errors)[0]
+        return decode_text(read_bytes(path, option), errors)
     except UnicodeError as error:
         raise UserError(f"{option} {path}, {error}") from error

@@ -108,7 +108,8 @@ def _tls(keys: Mapping[str, str], variables: _Variables, listeners: list[str]) -
         else:
             for key, name in (("key", "key"), ("certificate.chain", "pem")):
                 path = _certificate(f"kafka.keystore.{name}")
-                added[f"ssl.keystore.{key}"] = _read(path, "KAFKA_TLS_TYPE=PEM")
+                # Only the blocks are used, and any other character in one makes it invalid.
+                added[f"ssl.keystore.{key}"] = _read(path, "KAFKA_TLS_TYPE=PEM", "replace")
     if not _has(keys, "ssl.truststore.location", "ssl.truststore.certificates"):
         path = _mounted(variables["TLS_TRUSTSTORE_FILE"])
         name = f"kafka.truststore.{kind.lower()}"
@@ -241,9 +242,9 @@ def _certificate(name: str) -> str:
     return path
 
 
-def _read(path: str, variable: str) -> str:
+def _read(path: str, variable: str, errors: str = "strict") -> str:
     try:
-        return decode_text(read_file(path))
+        return decode_text(read_file(path), errors)
     except UnicodeError as error:
         raise ConfigError(f"{variable}: cannot read {path}: {error}") from error
     except OSError as error:

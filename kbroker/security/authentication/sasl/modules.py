@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.common.text import decode_text
+from kbroker.common.text import decode_text, printable
 from kbroker.config import BrokerConfig, ConfigError
 
 from .jaas import JaasError, LoginModule, parse_module, parse_sections
@@ -80,10 +80,14 @@ def find_jaas(settings: SecuritySettings, sections: tuple[str, ...]) -> Jaas:
 
 
 def _section(settings: SecuritySettings, names: tuple[str, ...]) -> list[LoginModule]:
-    sections = parse_sections(decode_text(settings.read(BrokerConfig.kbroker_jaas_file)))
+    # Comments, and the sections of other programs, may be in any encoding.
+    text = decode_text(settings.read(BrokerConfig.kbroker_jaas_file), "surrogateescape")
+    sections = parse_sections(text)
     modules = next((sections[name] for name in names if name in sections), [])
     for module in modules:
         for option, value in module.options.items():
+            if re.search(r"[\udc80-\udcff]", option + value):
+                raise JaasError(f"{printable(option)} is not UTF-8. Save the file as UTF-8")
             # Taken literally, the placeholder would become a password that anyone can guess.
             if re.search(r"\$\{[^{}]+\}", value):
                 raise JaasError(f"{option} uses a Java system property, which is not expanded")

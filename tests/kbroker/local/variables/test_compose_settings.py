@@ -24,6 +24,9 @@ from kbroker.local.variables import bitnami, image_secrets
 from kbroker.local.variables.environment import read_environment
 from kbroker.local.variables.wurstmeister import topics_from
 from kbroker.security.authentication.sasl.jaas import parse_module
+from kbroker.security.authentication.settings import SecuritySettings
+from kbroker.security.authentication.tls.authority import Authority
+from kbroker.security.authentication.tls.stores import load_identities, load_trusted
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule required"
@@ -302,6 +305,23 @@ def test_a_listener_named_sasl_ssl_needs_no_doubled_underscore():
         "KAFKA_CFG_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH": "none",
     }
     assert "listener.name.sasl_ssl.ssl.client.auth" in read_environment(variables).settings
+
+
+def test_the_text_around_the_blocks_of_bitnamis_pem_files_need_not_be_utf_8(config, tmp_path):
+    pem = Authority().issue("CN=broker", ["broker"])
+    (tmp_path / "certs").mkdir()
+    for name in ("keystore.key", "keystore.pem", "truststore.pem"):
+        (tmp_path / f"certs/kafka.{name}").write_text(f"friendlyName: Büro\n{pem}", "cp1252")
+    loaded = config(CFG_LISTENERS="SSL://:1", TLS_TYPE="PEM")
+    keys = {
+        "ssl.keystore.type": "PEM",
+        "ssl.keystore.key": loaded.ssl_keystore_key,
+        "ssl.keystore.certificate.chain": loaded.ssl_keystore_certificate_chain,
+        "ssl.truststore.type": "PEM",
+        "ssl.truststore.location": loaded.ssl_truststore_location,
+    }
+    assert load_identities(SecuritySettings(keys))
+    assert load_trusted(SecuritySettings(keys))
 
 
 def test_bitnamis_stores_are_found_by_their_names(config, tmp_path):

@@ -146,12 +146,28 @@ async def test_the_ssl_and_jaas_variables_of_the_apache_docker_image_are_honored
     assert load_trusted(SecuritySettings(as_trust_store)) == [CERTIFICATE]
 
 
-async def test_a_jaas_file_with_a_password_that_is_not_utf_8_is_refused(tmp_path):
-    text = f"KafkaServer {{\n{jaas('PLAIN', user_alice=PASSWORD[:6] + 'ü')} }};"
-    (file := tmp_path / "jaas").write_bytes(text.encode("latin-1"))
+@pytest.mark.parametrize(
+    ("users", "shown"),
+    [({"user_alice": "sesameü"}, "user_alice"), ({"user_jürgen": "sesame"}, r"user_j\udcfcrgen")],
+)
+async def test_a_jaas_file_with_a_user_or_password_that_is_not_utf_8_is_refused(
+    tmp_path, users, shown
+):
+    text = f"KafkaServer {{\n{jaas('PLAIN', **users)} }};"
+    (file := tmp_path / "jaas").write_bytes(text.encode("cp1252"))
     error = await start_error({PLAIN_JAAS: None, "kbroker.jaas.file": str(file)})
     assert str(file) in error
-    assert "line 2 is not UTF-8" in error
+    assert f"{shown} is not UTF-8. Save the file as UTF-8." in error
+
+
+async def test_comments_and_other_sections_of_a_jaas_file_need_not_be_utf_8(tmp_path):
+    text = (
+        f"// Zugänge\nKafkaServer {{ /* für alle */ {jaas('PLAIN', user_carol=PASSWORD)} }};\n"
+        f"Büro {{ {jaas('PLAIN', username='jürgen', password='größer')} }};"
+    )
+    (file := tmp_path / "jaas").write_bytes(text.encode("cp1252"))
+    async with running("SASL_SSL", {PLAIN_JAAS: None, "kbroker.jaas.file": str(file)}) as rig:
+        assert await rig.name(login("PLAIN", "carol")) == "carol"
 
 
 def test_a_client_with_credentials_does_not_fall_back_to_plaintext():
