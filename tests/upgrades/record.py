@@ -8,7 +8,7 @@ on, `more.json` has what more_state.py observes, and from a59a9a0 on, `later.jso
 later_state.py does. From 5c374ad on, retention has emptied one of its topics.
 
 Without KAFKA_RELEASE, COMMIT-cluster.tar.xz gets the first three of these for three nodes. The
-earliest release that has it is 3b0a95f.
+earliest release that has it is 3b0a95f. COMMIT-seeded.tar.xz gets what seeded.py describes.
 """
 
 import json
@@ -31,7 +31,7 @@ from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
 from kbroker.services.registry import REGISTRY_URL_VARIABLE
 
-from . import later_state, more_state, three_nodes
+from . import later_state, more_state, seeded, three_nodes
 
 SETTINGS = {
     # As in Kafka, a crash forgets a DeleteRecords that came after the last checkpoint.
@@ -203,6 +203,9 @@ def main(commit, release=None):
         if release is None:
             with tempfile.TemporaryDirectory() as output:
                 record_cluster(program, output, commit)
+            with tempfile.TemporaryDirectory() as output:
+                seeded.record_seeded(program, output)
+                pack(output, f"{commit}-seeded")
 
 
 if __name__ == "__main__":

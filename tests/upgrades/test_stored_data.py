@@ -75,6 +75,9 @@ def test_users_acls_quotas_tokens_groups_and_schemas_of_a967a02_open_whole(
         ("4063d1d", "4.4", GROUP_TYPES),
         ("4063d1d-as-3.9", "3.9", {"classic"}),
         ("4063d1d-as-3.9", "4.4", {"classic"}),
+        ("adb190b", "4.4", GROUP_TYPES),
+        ("adb190b-as-3.9", "3.9", {"classic"}),
+        ("adb190b-as-3.9", "4.4", {"classic"}),
     ],
 )
 def test_data_since_a59a9a0_opens_whole_with_its_producers_and_schema_guids(
@@ -118,7 +121,7 @@ def test_the_sizes_file_of_3b0a95f_reveals_a_folder_that_was_deleted_since(tmp_p
 
 
 @pytest.mark.parametrize("ending", ["stopped", "killed"])
-@pytest.mark.parametrize("release", ["3b0a95f", "4063d1d"])
+@pytest.mark.parametrize("release", ["3b0a95f", "4063d1d", "adb190b"])
 def test_each_node_of_an_old_cluster_serves_all_records_as_leader(tmp_path, release, ending):
     unpack(f"{release}-cluster", tmp_path)
     assert len(list(tmp_path.glob("stopped/node*/data/kbroker.sizes"))) == len(three_nodes.NODES)
