@@ -25,9 +25,10 @@ from kbroker.cli.shared.options.configuration import add_configuration, configur
 from kbroker.cli.shared.streams.standard_streams import OutputError
 from kbroker.common.inputs import UserError, address_text, parse_address
 from kbroker.config.checks.roles import BROKER
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.local.cluster.layout import HOST, listener, with_default_listener
 from kbroker.local.data_directories import check_broker_directory
-from kbroker.local.interpreter import NODE_VARIABLE, TEMPORARY_VARIABLE
+from kbroker.local.interpreter import NODE_VARIABLE, TEMPORARY_VARIABLE, TOPICS_VARIABLE
 from kbroker.local.preparation import broker_process
 from kbroker.local.settings import broker_settings
 from kbroker.local.stop_signals import receiving_stop_signals
@@ -237,8 +238,22 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
         topics += topics_from(os.environ)
     is_disposable = _is_in_temporary_cluster(settings)
     return replace(
-        settings, topics=topics, reserve_bytes=RESERVE_BYTES, is_disposable=is_disposable
+        settings,
+        topics=topics,
+        later_topics=_launchers_topics(),
+        reserve_bytes=RESERVE_BYTES,
+        is_disposable=is_disposable,
     )
+
+
+def _launchers_topics() -> tuple[TopicSpec, ...]:
+    """Return the topics that the launcher of this node's cluster will create."""
+    if TOPICS_VARIABLE not in os.environ:
+        return ()
+    import json
+
+    named = json.loads(os.environ[TOPICS_VARIABLE])
+    return tuple(TopicSpec(name, configs=configs) for name, configs in named.items())
 
 
 def _is_in_temporary_cluster(settings: BrokerSettings) -> bool:

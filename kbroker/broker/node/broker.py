@@ -48,6 +48,7 @@ from .directories.opening import Node, open_node
 from .errors import BrokerStopped, StartupError
 from .quorum_config import controller_endpoints
 from .registration import DirectoryNotTold, registration_request
+from .stored_topics import check_stored_topics, cleanup_configs
 from .topics import creatable, create_topic, create_when_possible
 
 if TYPE_CHECKING:
@@ -357,6 +358,8 @@ class Broker:
         await state.start(parts.replicas.withdrawals.run)
         await state.start(parts.replicas.isr_changes.run)
         await state.start(parts.replicas.fetchers.run)
+        wanted = cleanup_configs((*self._settings.topics, *self._settings.later_topics))
+        await check_stored_topics(wanted, controller.image, self._config, parts.member.channel)
         await self._create_topics(parts, state)
         if users := self._config.kbroker_scram_users:
             from .security.users import set_users

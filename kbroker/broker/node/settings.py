@@ -18,6 +18,8 @@ class BrokerSettings:
     data_dir: str | None = None
     cluster_id: str | None = None  # for a new directory; None: random
     topics: tuple[TopicSpec, ...] = ()
+    # Topics that something else creates once the broker serves, such as those of a seed.
+    later_topics: tuple[TopicSpec, ...] = ()
     is_secure: bool = False  # started with --secure
     reserve_bytes: int = 0  # held back in each log directory, unless the data is temporary
     is_disposable: bool = False  # the caller deletes the configured directories at the end

@@ -124,6 +124,13 @@ class OwnKeys(Keyed):
         doc="Set by `kbroker cluster start --control` for its nodes: the file that says where the "
         "test operations come from. It has no effect once that command has ended.",
     )
+    kbroker_topics_alter = Key(
+        "kbroker.topics.alter",
+        BOOLEAN,
+        False,
+        doc="Whether a start changes a stored topic that would delete records which the configs in "
+        "`--topic` or in the seed keep. Otherwise such a start is refused.",
+    )
     kbroker_pid_file = Key[str | None](
         "kbroker.pid.file",
         STRING,

@@ -108,6 +108,9 @@ class Calls(Protocol):
         Returns None if the data directory was already used by an earlier process.
         """
 
+    async def check_stored_topics(self, *, wanted: dict[str, dict[str, str]]) -> None:
+        """Raise ControlError if a stored topic deletes more than it would with these configs."""
+
     async def read_seed_notes(self) -> SeedNotes | None:
         """Return what `write_seed_notes` has stored, or None if the node's data is temporary."""
 

@@ -6,12 +6,15 @@ import hmac
 import os
 import socket
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
 from functools import partial
+from itertools import starmap
 from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
 from kbroker.broker.node.errors import StartupError
+from kbroker.broker.node.stored_topics import cleanup_configs
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import TopicArgument, UserError, parse_topic
 from kbroker.common.jobs import run_contained
@@ -117,7 +120,8 @@ async def single_broker(hub: Hub, settings: BrokerSettings, seed: Seed) -> Async
     async def call_hub(name: str, arguments: Fields) -> Any:
         return await _serve_call(hub, agent.handle, name, arguments)
 
-    agent: Agent = Agent(settings, call_hub)
+    described = tuple(starmap(TopicSpec, seed.described))
+    agent: Agent = Agent(replace(settings, later_topics=described), call_hub)
     hub.connect_other = agent.connect_to_broker
     async with agent.running():
         # The broker has created these itself; the hub does so after a reset.
@@ -173,8 +177,10 @@ async def plant(hub: Hub, seed: Seed, created: Sequence[TopicSpec] = ()) -> None
 
 async def _compare_topics(hub: Hub, wanted: Sequence[TopicSpec]) -> None:
     if wanted:
+        (node, status), *_ = (await hub.running()).items()
+        # The nodes of a library have started without knowing these topics.
+        await node.ask(Calls.check_stored_topics, wanted=cleanup_configs(wanted))
         async with hub.client() as cluster:
-            status, *_ = (await hub.running()).values()
             await compare_with_cluster(wanted, cluster, status["listening"])
 
 

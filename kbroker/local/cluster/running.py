@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import random
 import signal
@@ -12,9 +13,10 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.broker.node.broker import leaves
+from kbroker.broker.node.stored_topics import cleanup_configs
 from kbroker.common.inputs import address_text
 from kbroker.local.failure_file import FAILURES_FILE, report_saved_failures
-from kbroker.local.interpreter import TEMPORARY_VARIABLE
+from kbroker.local.interpreter import TEMPORARY_VARIABLE, TOPICS_VARIABLE
 from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.local.syncing import UNSYNCED
 from kbroker.local.temporary import make_temporary_directory
@@ -55,6 +57,7 @@ def run_cluster(
     hidden_variables: Collection[str] = (),
     racks: Sequence[str] = (),
     topics: Sequence[TopicArgument] = (),
+    later_topics: Sequence[TopicArgument] = (),
     around: Callable[[], AbstractAsyncContextManager[None]] = nullcontext,
 ) -> int | None:
     """Start a cluster, run `task` and return its exit status.
@@ -63,13 +66,17 @@ def run_cluster(
     fork, with that node's exit status. Without `directory`, the data is temporary and the nodes
     are killed at the end. Raises UserError if the cluster cannot start.
     The launcher enters `around` before it waits for the nodes, and leaves it after their end.
-    The nodes get `variables`, and do not inherit `hidden_variables`.
+    The nodes get `variables`, and do not inherit `hidden_variables`. `later_topics` are those that
+    `task` creates.
     """
     temporary = None
     if (path := directory) is None:
         temporary = make_temporary_directory()
         path, settings = temporary.path, {**UNSYNCED, **settings}
         variables = {**(variables or {}), TEMPORARY_VARIABLE: os.path.abspath(path)}
+    elif named := {n: c for n, c in cleanup_configs([*topics, *later_topics]).items() if c}:
+        # Each node checks them itself, since its retention does not wait for the other nodes.
+        variables = {**(variables or {}), TOPICS_VARIABLE: json.dumps(named)}
     try:
         cluster_id = cluster_id_of(path, node_ids(ports)) or new_cluster_id
         cluster_id = cluster_id or uuid_text(random_uuid(random.SystemRandom()))

@@ -1,7 +1,8 @@
 """Warns if a stored topic differs from the one that a start asks for.
 
 A start changes no stored topic: more partitions move keys, and a config can delete records. Only
-what the start names is compared, since clients may have changed the rest on purpose.
+what the start names is compared, since clients may have changed the rest on purpose. By now the
+broker has refused a topic that would delete more than was asked (`node/stored_topics.py`).
 """
 
 from __future__ import annotations

@@ -23,6 +23,7 @@ pytestmark = pytest.mark.slow
 
 WARNING = r"topic (\w+) exists and is left unchanged: (.*)\. To apply that.*: kbroker (.*)"
 SAME = "--topic=same:1:min.cleanable.dirty.ratio=0.50,cleanup.policy=delete"
+KEEPING = "orders:1:retention.ms=-1"  # so that the stored policy deletes nothing
 EDITED = ["--topic=orders:3:cleanup.policy=compact", "--topic=wide:1"]
 SEED = [
     {"topic": "orders", "partitions": 3, "configs": {"cleanup.policy": "compact"}},
@@ -61,7 +62,7 @@ def test_each_difference_is_named_with_a_command_that_applies_it(
 ):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "seed.jsonl").write_text("\n".join(map(json.dumps, SEED)), "utf-8")
-    first = [f"--topic={each}" for each in ("orders", "wide:2", "same", "undescribed:2")]
+    first = [f"--topic={each}" for each in (KEEPING, "wide:2", "same", "undescribed:2")]
     with started(*command, *first) as warnings:
         assert warnings == []
     monkeypatch.setenv("KAFKA_CREATE_TOPICS", variable)
@@ -101,3 +102,33 @@ def test_other_replicas_are_named_only_if_there_are_enough_brokers(caplog):
     ((_, difference, advice),) = re.findall(WARNING, caplog.text)
     assert difference == "it has 1 replica, not 2"
     assert advice.startswith("topics delete orders")
+
+
+@pytest.mark.parametrize(
+    ("command", "edit"),
+    [
+        (["serve"], "--seed=seed.jsonl"),
+        (["cluster", "start", "--nodes=1"], "--seed=seed.jsonl"),
+        (["cluster", "start", "--nodes=3"], "--topic=old:1:retention.ms=-1"),
+    ],
+)
+def test_a_longer_retention_is_refused_before_retention_runs_and_its_cure_keeps_the_records(
+    command, edit, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    old = [{"topic": "old", "allow_expired": True}, {"topic": "old", "value": "v", "timestamp": 1}]
+    (tmp_path / "seed.jsonl").write_text(json.dumps(old), "utf-8")
+    with started(*command, "--seed=seed.jsonl", f"--set=log.initial.task.delay.ms={2**60}"):
+        pass
+    old[0]["configs"] = {"retention.ms": -1}
+    (tmp_path / "seed.jsonl").write_text(json.dumps(old), "utf-8")
+    words = [*command, edit, "--set=log.initial.task.delay.ms=0"]
+
+    again = kbroker_command(*words, "--port=0", "--data=data")
+    refused = subprocess.run(again, capture_output=True, text=True, timeout=TIMEOUT_S)
+    assert refused.returncode != 0
+    cure = re.search(r"topic old exists .* repeat this start with (\S+ \S+)\. ", refused.stderr)
+    with started(*words, *cure[1].split()) as warnings:
+        assert warnings == []
+    segments = list(tmp_path.glob("data/**/old-0/*.log"))
+    assert {(each.name, each.stat().st_size > 0) for each in segments} == {(f"{0:020}.log", True)}

@@ -283,6 +283,7 @@ class Hosted:
             port = stack.enter_context(closing(HubPort()))
             path = write_hub_file(stack, port.address)
             keys = {**settings, HUB_FILE_KEY: path}
+            options["later_topics"] = seed.described
             return run_cluster(
                 ports, keys, with_services, serve=serve_node, around=with_hub, **options
             )

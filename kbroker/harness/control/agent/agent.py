@@ -17,6 +17,8 @@ from kbroker.broker.node.addresses import broker_address
 from kbroker.broker.node.broker import Broker, make_data_directory, socket_network
 from kbroker.broker.node.directories.formatting import check_release
 from kbroker.broker.node.directories.log_paths import LogPaths, is_all_temporary, log_paths
+from kbroker.broker.node.errors import StartupError
+from kbroker.broker.node.stored_topics import check_stored_topics
 from kbroker.common.containment import contained
 from kbroker.common.events import LISTENER, Kind
 from kbroker.common.failures import Failures, failures_text
@@ -259,7 +261,9 @@ class Agent(Calls):
         self._parts = parts
         if self._observer is not None:
             self._observer.set_parts(parts)
-        self._settings = replace(self._settings, topics=(), cluster_id=parts.services.cluster_id)
+        self._settings = replace(
+            self._settings, topics=(), later_topics=(), cluster_id=parts.services.cluster_id
+        )
         if self._is_new and self._formatted is None:
             self._formatted = read_files(self._log_dirs, FORMATTED_BYTES_MAX)
         services = parts.services
@@ -413,6 +417,14 @@ class Agent(Calls):
 
     async def formatted(self) -> Files | None:
         return self._formatted
+
+    async def check_stored_topics(self, *, wanted: dict[str, dict[str, str]]) -> None:
+        parts = self._serving
+        image, config = parts.controller.image, parts.services.config
+        try:
+            await check_stored_topics(wanted, image, config, parts.member.channel)
+        except StartupError as error:
+            raise ControlError(str(error)) from error
 
     async def read_seed_notes(self) -> SeedNotes | None:
         if self._disk.is_temporary:

@@ -200,3 +200,13 @@ async def test_the_hub_runs_other_tasks_while_it_reads_a_seed(tmp_path):
     with pytest.raises(ControlError, match="line 1 must be an object"):
         await _plant_file(Hub(), [], str(path))
     assert seen == [True]
+
+
+def test_a_seed_of_a_library_that_keeps_more_is_refused_until_the_topic_is_altered(tmp_path):
+    restart(tmp_path, *values("a"))
+    line = {"topic": "t", "configs": {"retention.ms": -1}}
+    with pytest.raises(BrokerFailed, match=r"topic t exists with retention\.ms=604800000"):
+        restart(tmp_path, line, *values("a"))
+    settings = {"log.dirs": tmp_path / "data", "kbroker.topics.alter": True}
+    with broker(seed=tmp_path / "seed", settings=settings, in_process=True) as kafka:
+        assert kafka.configs.get(topic="t")["retention.ms"] == "-1"
