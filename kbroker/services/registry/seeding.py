@@ -14,8 +14,7 @@ import json
 import logging
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import cache, partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 import trio
 from starlette.datastructures import QueryParams
@@ -23,17 +22,16 @@ from starlette.datastructures import QueryParams
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.operations.writing import write_records
-from kbroker.harness.control.seed import records_of, seed_notes, with_records
+from kbroker.harness.control.seed import records_of, with_records
 
 from . import SCHEMAS_TOPIC
-from .api import registration, settings
+from .api import deletion, registration, settings
 from .api.call import Call
 from .budget import Budget, within
-from .choosing import Chooser, catalogue_of
-from .encoding import encode_record, no_subject
+from .choosing import catalogue_of
 from .errors import RegistryError
 from .formats import source_of
-from .schema import JSON, LATEST
+from .registrar import Registered, Registrar
 from .state import CONFIG, Seeded, State, check_readable
 from .store import create_schemas_topic, read_state, stored_form
 from .validation import validates_new_schemas
@@ -42,12 +40,12 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable
 
     from kbroker.client.cluster import Cluster
-    from kbroker.client.record_json.forms import GivenRecord, SchemaName
     from kbroker.harness.control.entries import Entry
     from kbroker.harness.control.seed import Seed
     from kbroker.harness.control.seed_registrations import SchemaLine
 
     from .api.app import Handler
+    from .choosing import Catalogue
     from .encoding import Found
     from .schema import Fields
     from .state import Record, Version
@@ -64,7 +62,7 @@ def encode_seed(seed: Seed) -> Seed:
     """Return a seed whose records are bytes, and which can plant its schemas. Raises UserError."""
     if SCHEMAS_TOPIC in seed.records:
         raise UserError(f"A seed cannot have both schemas and records for {SCHEMAS_TOPIC}.")
-    registrar = _Registrar(seed, State())
+    registrar = _StateRegistrar(seed, State())
     planter = _Planter(seed, registrar.changes)
     records = registrar.encoded(seed.records)
     return replace(seed, records=records, unencoded=seed.records, plant_schemas=planter.plant)
@@ -83,7 +81,7 @@ class _Planter:
         state, changes, records = await read_state(cluster), self.changes, None
         if state.last_ids or state.settings:
             try:
-                registrar = await trio.to_thread.run_sync(_Registrar, self.given, state)
+                registrar = await trio.to_thread.run_sync(_StateRegistrar, self.given, state)
                 records = await trio.to_thread.run_sync(registrar.encoded, topics)
             except UserError as error:
                 raise ControlError(str(error)) from error
@@ -95,51 +93,35 @@ class _Planter:
         return records
 
 
-class _Line(NamedTuple):
-    """The position of a line in the seed, and the version that it has got."""
-
-    position: int
-    number: int
-    id: int
-
-
-class _Registrar:
+class _StateRegistrar(Registrar):
     """Registers a seed's schemas in a state, and keeps the records that this takes."""
 
     def __init__(self, seed: Seed, state: State) -> None:
+        super().__init__()
         self.changes: list[Record] = []
         self._seed = seed
         self._state = state
-        self._lines: dict[str, list[_Line]] = {}  # by subject
         # The subjects that the registry had already. One that was deleted permanently is new.
         self._stored = {name: state.seeded.get(name) for name in state.subjects}
         self._seeded: dict[str, Seeded] = {}
         for each in seed.schemas:
-            try:
-                self._register(each)
-            except RegistryError as error:
-                may_be_avro = each.type == JSON and '"fields"' in each.text
-                hint = ' If it is Avro, add "type": "AVRO" to the line.' if may_be_avro else ""
-                raise UserError(f"{each.where}: {str(error).rstrip('.')}.{hint}") from error
+            self.add(each)
         self._apply([s.record(n) for n, s in self._seeded.items() if s != state.seeded.get(n)])
-        numbers = {name: sorted({e.number for e in each}) for name, each in self._lines.items()}
-        catalogue = catalogue_of(state, numbers)
-        self._find_in_state = catalogue.find
-        self._find_line = cache(self._schema_of)
-        self._chooser = Chooser(catalogue, seed_notes())
 
     def encoded(self, topics: Iterable[str]) -> dict[str, list[Entry]]:
-        given = self._seed.records
+        given, uses = self._seed.records, self._seed.schema_uses
         return {
-            topic: with_records(given[topic], map(self._encode, records_of(given[topic])))
+            topic: with_records(
+                given[topic], self.encode(records_of(given[topic]), uses.get(topic, {}))
+            )
             for topic in topics
         }
 
     def differing_subjects(self) -> list[str]:
         """List the subjects that lack a version of the seed, or have another level."""
         found = []
-        for subject, lines in self._lines.items():
-            versions = [self._version_of(subject, each) for each in lines]
+        for subject, lines in self.lines.items():
+            versions = [self._version_of(each) for each in lines if not each.line.is_deleted]
             name = self._full_name(subject)
             level = self._state.setting(CONFIG, name)["compatibilityLevel"]
             is_whole = all(each is not None and not each.is_deleted for each in versions)
@@ -147,30 +129,21 @@ class _Registrar:
                 found.append(subject)
         return found
 
-    def _register(self, schema: SchemaLine) -> None:
-        subject, references = self._full_name(schema.subject), self._references(schema)
-        body = {"schema": schema.text, "schemaType": schema.type, "references": references}
-        line_hash = hashlib.sha256(json.dumps([body, schema.compatibility]).encode()).hexdigest()
+    def _register(self, line: SchemaLine, body: Fields) -> Registered:
+        subject = self._full_name(line.subject)
+        line_hash = hashlib.sha256(json.dumps([body, line.compatibility]).encode()).hexdigest()
         earlier = self._stored.get(subject) or Seeded({}, None)
         seeded = self._seeded.setdefault(subject, earlier)
         if (version := earlier.versions.get(line_hash)) is None:
-            version = self._apply_line(schema, body, seeded.level)
-            level = schema.compatibility.upper() if schema.compatibility else seeded.level
+            version = self._apply_line(line, body, seeded.level)
+            level = line.compatibility.upper() if line.compatibility else seeded.level
             self._seeded[subject] = Seeded(seeded.versions | {line_hash: version}, level)
-        self._lines.setdefault(schema.subject, []).append(_Line(schema.position, *version))
+        stored = self._version_of(Registered(line, *version, None))
+        return Registered(line, *version, stored and stored.schema.guid())
 
-    def _references(self, schema: SchemaLine) -> list[Fields]:
-        references = []
-        for name, subject, version in schema.references:
-            if version is None and subject not in self._lines:
-                raise UserError(f"{schema.where}: no line above it registers {subject!r}.")
-            number = self._lines[subject][-1].number if version is None else version
-            references.append({"name": name, "subject": subject, "version": number})
-        return references
-
-    def _apply_line(self, schema: SchemaLine, body: Fields, last: str | None) -> tuple[int, int]:
+    def _apply_line(self, line: SchemaLine, body: Fields, last: str | None) -> tuple[int, int]:
         """Return the version and the id of a line. `last` is the level that the seed last gave."""
-        subject, level, found = self._full_name(schema.subject), schema.compatibility, None
+        subject, level, found = self._full_name(line.subject), line.compatibility, None
         if subject in self._stored:
             with suppress(RegistryError):  # if it is invalid, registering it says so
                 found = self._call(registration.look_up, {"subject": subject}, body, "deleted=true")
@@ -179,10 +152,38 @@ class _Registrar:
             if is_done or (level or "").upper() == last:
                 level = None
         if level is not None:
-            self._call(settings.set_config, {"scope": schema.subject}, {"compatibility": level})
-        found = found or self._call(registration.register, {"subject": subject}, body)
+            self._set_level(line.subject, level)
+        found = found or self._add_version(line, body, is_new=subject not in self._stored)
         assert isinstance(found, dict)
         return found["version"], found["id"]
+
+    def _post(self, subject: str, body: Fields) -> Fields:
+        found = self._call(registration.register, {"subject": subject}, body)
+        assert isinstance(found, dict)
+        return found
+
+    def _level(self, subject: str) -> str | None:
+        own = self._state.settings.get((CONFIG, self._full_name(subject)), {})
+        return own.get("compatibilityLevel")
+
+    def _set_level(self, subject: str, level: str | None) -> None:
+        handle = settings.delete_config if level is None else settings.set_config
+        self._call(handle, {"scope": subject}, {"compatibility": level})
+
+    def _delete(self, subject: str, number: int) -> None:
+        self._call(deletion.delete_version, {"subject": subject, "version": str(number)}, {})
+
+    def _catalogue(self) -> Catalogue:
+        numbers = {
+            name: sorted({each.number for each in lines if not each.line.is_deleted})
+            for name, lines in self.lines.items()
+        }
+        return catalogue_of(self._state, numbers)
+
+    def _schema_of(self, registered: Registered) -> Found:
+        if (version := self._version_of(registered)) is None:
+            raise ValueError(f"version {registered.number} of the seed was deleted permanently")
+        return version.id, source_of(version.resolvable(), self._state.resolve)
 
     def _call(self, handle: Handler, path: dict[str, str], body: Fields, query: str = "") -> object:
         content = json.dumps(body).encode()
@@ -202,27 +203,8 @@ class _Registrar:
         """Return the name under which a subject is stored. Raises RegistryError."""
         return Call(self._state, {"subject": subject}, QueryParams(), b"").subject
 
-    def _version_of(self, subject: str, line: _Line) -> Version | None:
+    def _version_of(self, registered: Registered) -> Version | None:
         """Return None if the version was deleted permanently. Another may have its number."""
-        version = self._state.subjects.get(self._full_name(subject), {}).get(line.number)
-        return version if version is not None and version.id == line.id else None
-
-    def _schema_of(self, subject: str, line: _Line) -> Found:
-        if (version := self._version_of(subject, line)) is None:
-            raise ValueError(f"version {line.number} of the seed was deleted permanently")
-        return version.id, source_of(version.resolvable(), self._state.resolve)
-
-    def _encode(self, record: GivenRecord) -> GivenRecord:
-        if not record.unencoded:
-            return record
-        find = partial(self._find, record.unencoded[0].position)
-        return encode_record(self._chooser.choose(record), find)
-
-    def _find(self, position: int, name: SchemaName) -> Found:
-        """Find a schema. The latest version is the last before the record, or else the first."""
-        if name.subject is None or name.version not in (None, LATEST):
-            return self._find_in_state(name)
-        if (lines := self._lines.get(name.subject)) is None:
-            raise no_subject(name.subject, self._lines)
-        line = next((each for each in reversed(lines) if each.position < position), lines[0])
-        return self._find_line(name.subject, line)
+        versions = self._state.subjects.get(self._full_name(registered.line.subject), {})
+        version = versions.get(registered.number)
+        return version if version is not None and version.id == registered.id else None

@@ -10,8 +10,9 @@ from kbroker.cli.shared.times import now_ms
 from kbroker.client.record_json.forms import SchemaContext, parse_record
 from kbroker.client.record_json.notes import NOTES_MAX, Notes
 from kbroker.common.inputs import UserError
+from kbroker.harness.control.entry_parsing import parse_given
 from kbroker.harness.control.errors import InvalidArgument
-from kbroker.harness.control.seed import parse_given, read_seed
+from kbroker.harness.control.seed import read_seed
 from kbroker.testing import broker
 
 AT, ISO = 2085393600123, "2036-01-31T12:00:00.123Z"

@@ -23,6 +23,7 @@ from kbroker.client.records.reading import (
     offsets_for,
 )
 from kbroker.harness.control.entries import Entry
+from kbroker.harness.control.entry_parsing import parse_entry, placed
 from kbroker.harness.control.errors import ControlError, InvalidArgument, WaitTimeout
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.interfaces import Registry
@@ -32,8 +33,6 @@ from kbroker.harness.control.results import NewBatch, NewGap, NewRecord, NewTran
 from kbroker.harness.control.seed import (
     NEEDS_REGISTRY,
     named_partitions,
-    parse_entry,
-    placed,
     records_of,
     with_records,
 )

@@ -4,11 +4,11 @@ from typing import Annotated, Final
 
 from kbroker.client.record_json.forms import SchemaContext
 from kbroker.client.record_json.notes import Notes
+from kbroker.harness.control.entry_parsing import parse_given
 from kbroker.harness.control.errors import ControlError, InvalidArgument, unknown
 from kbroker.harness.control.operations.parameters import OnlyPartition, Topic
 from kbroker.harness.control.operations.records import partitions_of
 from kbroker.harness.control.operations.writing import write_records
-from kbroker.harness.control.seed import parse_given
 from kbroker.harness.control.signatures import About, Operation
 
 from .context import Context
