@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Literal, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 import trio
 
@@ -148,12 +148,8 @@ class Consume:
     """The options and progress of one `consume` command."""
 
     def __init__(
-        self,
-        arguments: argparse.Namespace,
-        output: Output,
-        commits: Literal["moved", "all", "none"] = "moved",
+        self, arguments: argparse.Namespace, output: Output, *, commits: bool = True
     ) -> None:
-        """Read into `output`. With `commits="all"`, a member also commits where it starts."""
         self._arguments = arguments
         self._output = output
         self._commits = commits
@@ -206,7 +202,7 @@ class Consume:
                     await self._show_next(reader, progress)
 
     async def _read_as_member(self, cluster: Cluster) -> None:
-        """Read the topic as a group member, and commit the records that were printed."""
+        """Read the topic as a group member, and commit where it starts and what it prints."""
         arguments = self._arguments
         with meter("consume", None, other_is_terminal=sys.stdout.isatty()) as progress:
             async with joined(cluster, arguments.group, arguments.topic, self._start_at) as member:
@@ -216,7 +212,8 @@ class Consume:
                     with self._patience():
                         if member.must_rejoin and not self._output.is_done:
                             positions = await member.join()
-                            moved = dict(positions) if self._commits == "all" else {}
+                            # Without a commit, the next run would start at a later end.
+                            moved = dict(positions)
                             reader = Reader(cluster, positions, self._isolation, self._start_at)
                             await self._look_for_ends(cluster, list(reader.positions))
                             self._drop_finished(reader)
@@ -224,7 +221,7 @@ class Consume:
                             if self._is_over(reader):
                                 return
                             moved = await self._show_next(reader, progress)
-                        if self._commits != "none":
+                        if self._commits:
                             await member.commit(moved)
                         moved.clear()
 

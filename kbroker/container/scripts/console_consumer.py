@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import sys
 from math import inf
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -105,8 +105,7 @@ class _Consumer:
             raise UserError("The group ids provided in different places do not match.")
         self._words = _consume_words(options, properties, next(iter(groups), None))
         self._offset, self._reset = _offset(options), _reset(options, properties)
-        commits = choice(properties, "enable.auto.commit", "true", "false") == "true"
-        self._commits: Literal["all", "none"] = "all" if commits else "none"
+        self._commits = choice(properties, "enable.auto.commit", "true", "false") == "true"
         self._creates = choice(properties, "allow.auto.create.topics", "true", "false") == "true"
         timeout_ms = options.number("timeout-ms")
         self._timeout_s = inf if timeout_ms is None or timeout_ms < 0 else timeout_ms / 1000
@@ -190,7 +189,7 @@ class _Consumer:
         parser = Parser(prog=SYNTAX.script)
         consume.add_arguments(parser)
         arguments = parser.parse_args([*self._words, f"--offset={start}", "--", topic])
-        await consume.Consume(arguments, self.output, self._commits).run(cluster)
+        await consume.Consume(arguments, self.output, commits=self._commits).run(cluster)
 
     async def _wait_for(self, cluster: Cluster, topic: str) -> None:
         """Wait until the topic exists. Like Java's consumer, let the broker create it."""

@@ -85,12 +85,25 @@ def test_consume_with_a_group_resumes_at_the_committed_offset(terminal: Terminal
     assert terminal.run(*words, "--timeout", "0.1") == "3\n"
 
 
+def test_consume_with_a_group_resumes_in_partitions_of_which_it_printed_nothing(
+    terminal: Terminal,
+) -> None:
+    terminal.run("topics", "create", "quiet:3")
+    terminal.run("produce", "quiet", "--partition=0", typed="first\n")
+    words = ("consume", "quiet", "--group=quiet")
+    assert terminal.run(*words, "--from-beginning", "--max=1") == "first\n"
+    for index in range(3):
+        terminal.run("produce", "quiet", f"--partition={index}", typed=f"{index}\n")
+    assert sorted(terminal.run(*words, "--until-end").split()) == ["0", "1", "2"]
+
+
 def test_a_described_group_names_the_records_of_partitions_without_a_commit(
     terminal: Terminal,
 ) -> None:
-    terminal.run("topics", "create", "partly:3")
-    terminal.run("produce", "partly", "--partition=0", typed="1\n")
+    terminal.run("topics", "create", "partly:1")
+    terminal.run("produce", "partly", typed="1\n")
     terminal.run("consume", "partly", "--group=partly", "--from-beginning", "--max=1")
+    terminal.run("topics", "alter", "partly", "--partitions=3")
     terminal.run("produce", "partly", "--partition=1", typed="2\n3\n4\n")
     terminal.run("topics", "delete-records", "partly:1", "--before-offset=1")
     words = ("groups", "describe", "partly")
