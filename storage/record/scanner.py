@@ -22,12 +22,12 @@ if TYPE_CHECKING:
 REJECTED_MAX: Final = 10_000
 _NO_TIMESTAMP: Final = -1
 _TIMESTAMP_MAX: Final = (1 << 63) - 1
-_PLAIN_FIELDS: Final = frozenset(
-    ("topic", "partition", "offset", "timestamp", "timestamp_type", "key", "value", "headers")
-)
+# Other tools have the field `timestamp_type` too, with numbers or other names.
+TIMESTAMP_TYPE_NAMES: Final = ("CreateTime", "LogAppendTime", "NoTimestampType")
+_ABSENT: Final = object()
 _MURMUR: Final = 0x5BD1E995
-_ENCODED_MAX: Final = 4096
-_ENCODED: Final[dict[int, bytes]] = {}  # recent varints, since lengths and deltas repeat
+_ENCODED_MAX: Final = 1 << 14
+_ENCODED: Final = [b""] * _ENCODED_MAX  # varints once used, since lengths and deltas repeat
 
 # The arguments of `check` from `base_timestamp` to `needs_key`.
 Rules = tuple[int, int, int, bool]
@@ -46,6 +46,10 @@ Headers = tuple[Header, ...]
 Columns = tuple[list[int], list[int], list[bytes | None], list[bytes | None], list[Headers]]
 # A record to write: its key, value, headers, timestamp and partition, and a field for the caller.
 New = tuple[bytes | None, bytes | None, "Sequence[Header]", int | None, int | None, object]
+# The highest partition and the oldest and newest timestamp, each -1 if no record has one. Then the
+# largest size of a key, value and headers together, the index of that record, and the index of the
+# first one without a key, or -1.
+Extremes = tuple[int, int, int, int, int, int]
 
 
 class OpenBatch(Protocol):
@@ -263,22 +267,95 @@ def take_plain(
 
     The two functions convert all but text, and may raise. Raises UnicodeError for a surrogate.
     """
+    no_headers: list[Header] = []
     for index in range(start, len(objects)):
         fields = objects[index]
-        if not (
-            isinstance(fields, dict) and "value" in fields and _PLAIN_FIELDS.issuperset(fields)
-        ):
+        if not isinstance(fields, dict):
             return
-        if "offset" in fields and "timestamp_type" not in fields:  # another tool's export
+        key, value = fields.get("key", _ABSENT), fields.get("value", _ABSENT)
+        timestamp, partition = fields.get("timestamp", _ABSENT), fields.get("partition", _ABSENT)
+        headers, kind = fields.get("headers", _ABSENT), fields.get("timestamp_type", _ABSENT)
+        has_offset = "offset" in fields
+        count = 1 + int(has_offset) + int("topic" in fields) + int(key is not _ABSENT)
+        count += int(timestamp is not _ABSENT) + int(partition is not _ABSENT)
+        count += int(headers is not _ABSENT) + int(kind is not _ABSENT)
+        if value is _ABSENT or count != len(fields):
             return
-        timestamp, partition = fields.get("timestamp"), fields.get("partition")
+        if (has_offset or kind is not _ABSENT) and kind not in TIMESTAMP_TYPE_NAMES:
+            return  # another tool's export
         if not (_is_within(timestamp, _TIMESTAMP_MAX) and _is_within(partition, partition_max)):
             return
-        key, value = _part(fields.get("key"), read_part), _part(fields["value"], read_part)
-        headers = fields.get("headers")
         found.append(
-            (key, value, read_headers(headers) if headers else [], timestamp, partition, ())
+            (
+                _part(key, read_part),
+                _part(value, read_part),
+                read_headers(headers) if headers is not _ABSENT and headers else no_headers,
+                timestamp if isinstance(timestamp, int) else None,
+                partition if isinstance(partition, int) else None,
+                (),
+            )
         )
+
+
+def extremes(records: Sequence[New]) -> Extremes:
+    """Find the records that come closest to a topic's limits."""
+    highest = oldest = newest = largest_at = keyless_at = -1
+    largest = index = 0
+    for key, value, headers, timestamp, partition, _ in records:
+        size = (0 if key is None else len(key)) + (0 if value is None else len(value))
+        if headers:
+            for name, content in headers:
+                size += len(name) + (0 if content is None else len(content))
+        if size > largest or largest_at < 0:
+            largest, largest_at = size, index
+        if key is None and keyless_at < 0:
+            keyless_at = index
+        if partition is not None and partition > highest:
+            highest = partition
+        if timestamp is not None:
+            newest = max(newest, timestamp)
+            oldest = timestamp if oldest < 0 else min(oldest, timestamp)
+        index += 1
+    return highest, oldest, newest, largest, largest_at, keyless_at
+
+
+class _Filling:
+    """Adds records to a batch, whose own attributes are slow for compiled code."""
+
+    def __init__(self, batch: OpenBatch) -> None:
+        self.batch = batch
+        self.pieces: list[bytes] = []
+        self.size: i64 = len(batch.payload)
+        self.count = batch.record_count
+        self.base_timestamp = batch.base_timestamp
+        self.max_timestamp = batch.max_timestamp
+
+    def add(
+        self,
+        payload_max: i64,
+        timestamp: int,
+        key: bytes | None,
+        value: bytes | None,
+        headers: Sequence[Header],
+    ) -> int:
+        if not self.count:
+            self.base_timestamp = timestamp
+        mark, delta = len(self.pieces), timestamp - self.base_timestamp
+        size = _add_record(self.pieces, self.count, delta, key, value, headers)
+        if self.count and self.size + size > payload_max:
+            del self.pieces[mark:]
+            return 0
+        if timestamp > self.max_timestamp:
+            self.max_timestamp = timestamp
+        self.size += size
+        self.count += 1
+        return size
+
+    def finish(self) -> None:
+        batch = self.batch
+        batch.payload += b"".join(self.pieces)
+        batch.record_count = self.count
+        batch.base_timestamp, batch.max_timestamp = self.base_timestamp, self.max_timestamp
 
 
 def fill(
@@ -294,20 +371,29 @@ def fill(
 
     Returns the index of that record, or the length of `records`, and the number of bytes added.
     """
-    added = 0
-    for index in range(start, len(records)):
+    added, index, last_partition = 0, start, -1
+    fillings: dict[int, _Filling] = {}
+    filling: _Filling | None = None
+    while index < len(records):
         key, value, headers, given, partition, _ = records[index]
         if partition is None:
             partition = (
                 keyless_partition if key is None else partition_for_key(key, partition_count)
             )
-        batch = batches.get(partition)
-        timestamp = now if given is None else given
-        size = 0 if batch is None else append(batch, payload_max, timestamp, key, value, headers)
+        if partition != last_partition:
+            filling, last_partition = fillings.get(partition), partition
+        if filling is None:
+            if partition not in batches:
+                break
+            filling = fillings[partition] = _Filling(batches[partition])
+        size = filling.add(payload_max, now if given is None else given, key, value, headers)
         if not size:
-            return index, added
+            break
         added += size
-    return len(records), added
+        index += 1
+    for each in fillings.values():
+        each.finish()
+    return index, added
 
 
 def append(
@@ -319,17 +405,10 @@ def append(
     headers: Sequence[Header],
 ) -> int:
     """Add a record and return its size, or return 0 if it does not fit. The first always fits."""
-    count, payload = batch.record_count, batch.payload
-    if not count:
-        batch.base_timestamp = timestamp
-    record = encode_record(count, timestamp - batch.base_timestamp, key, value, headers)
-    if count and len(payload) + len(record) > payload_max:
-        return 0
-    if timestamp > batch.max_timestamp:
-        batch.max_timestamp = timestamp
-    payload += record
-    batch.record_count = count + 1
-    return len(record)
+    filling = _Filling(batch)
+    size = filling.add(payload_max, timestamp, key, value, headers)
+    filling.finish()
+    return size
 
 
 def encode_record(
@@ -340,15 +419,9 @@ def encode_record(
     headers: Sequence[Header],
 ) -> bytes:
     """Return a record as it stands in a payload."""
-    pieces = [b"\0", _encode(timestamp_delta), _encode(offset_delta)]
-    _add_field(pieces, key)
-    _add_field(pieces, value)
-    pieces.append(_encode(len(headers)))
-    for name, content in headers:
-        _add_field(pieces, name.encode("utf-8", "surrogateescape"))
-        _add_field(pieces, content)
-    body = b"".join(pieces)
-    return _encode(len(body)) + body
+    pieces: list[bytes] = []
+    _add_record(pieces, offset_delta, timestamp_delta, key, value, headers)
+    return b"".join(pieces)
 
 
 def partition_for_key(key: bytes, partition_count: int) -> int:
@@ -460,32 +533,68 @@ def _varint(data: bytes, at: i64) -> tuple[i64, i64]:
 
 
 def _is_within(number: object, maximum: int) -> bool:
-    return number is None or (type(number) is int and 0 <= number <= maximum)
+    if number is None or number is _ABSENT:
+        return True
+    return type(number) is int and 0 <= number <= maximum
 
 
 def _part(content: object, read: Callable[[object], bytes | None]) -> bytes | None:
     if isinstance(content, str) and not content.startswith("\0"):  # as a schema id does
         return content.encode()
-    return None if content is None else read(content)
+    return None if content is None or content is _ABSENT else read(content)
 
 
-def _add_field(pieces: list[bytes], content: bytes | None) -> None:
-    pieces.append(_encode(-1 if content is None else len(content)))
-    if content is not None:
-        pieces.append(content)
+def _add_record(
+    pieces: list[bytes],
+    offset_delta: int,
+    timestamp_delta: int,
+    key: bytes | None,
+    value: bytes | None,
+    headers: Sequence[Header],
+) -> int:
+    """Add the pieces of a record, and return their size."""
+    start = len(pieces)
+    pieces.append(b"")  # for the length
+    pieces.append(b"\0")  # the attributes
+    size = 1 + _add_number(pieces, timestamp_delta) + _add_number(pieces, offset_delta)
+    size += _add_field(pieces, key) + _add_field(pieces, value) + _add_number(pieces, len(headers))
+    if headers:
+        for name, content in headers:
+            size += _add_field(pieces, name.encode("utf-8", "surrogateescape"))
+            size += _add_field(pieces, content)
+    pieces[start] = length = _encode(size)
+    return len(length) + size
+
+
+def _add_field(pieces: list[bytes], content: bytes | None) -> int:
+    if content is None:
+        return _add_number(pieces, -1)
+    size = _add_number(pieces, len(content))
+    pieces.append(content)
+    return size + len(content)
+
+
+def _add_number(pieces: list[bytes], number: int) -> int:
+    encoded = _encode(number)
+    pieces.append(encoded)
+    return len(encoded)
 
 
 def _encode(value: int) -> bytes:
     """Return `value` as a zigzag varint."""
-    found = _ENCODED.get(value)
-    if found is None:
-        rest = value << 1 if value >= 0 else (-value << 1) - 1
-        groups = []
-        while rest > 0x7F:
-            groups.append(rest & 0x7F | 0x80)
-            rest >>= 7
-        groups.append(rest)
-        if len(_ENCODED) >= _ENCODED_MAX:
-            _ENCODED.clear()
-        found = _ENCODED[value] = bytes(groups)
+    rest = value << 1 if value >= 0 else (-value << 1) - 1
+    if rest >= _ENCODED_MAX:
+        return _in_groups(rest)
+    found = _ENCODED[rest]
+    if len(found) == 0:
+        found = _ENCODED[rest] = _in_groups(rest)
     return found
+
+
+def _in_groups(rest: int) -> bytes:
+    groups = []
+    while rest > 0x7F:
+        groups.append(rest & 0x7F | 0x80)
+        rest >>= 7
+    groups.append(rest)
+    return bytes(groups)

@@ -222,6 +222,14 @@ def plain_runs(
 
     Yields each run of them as a list, and the index of each other object, for `own_fields`.
     """
+    for run in plain_tuples(objects, context, partition_max):
+        yield run if isinstance(run, int) else list(map(given_record, run))
+
+
+def plain_tuples(
+    objects: list[object], context: SchemaContext, partition_max: int = PARTITION_COUNT_MAX
+) -> Iterator[list[New] | int]:
+    """Do as `plain_runs`, but yield tuples, which cost less and are all that a producer needs."""
 
     def read_part(content: object) -> bytes | None:
         may_have_schema = context.has_registry or not context.stores_json
@@ -245,7 +253,7 @@ def plain_runs(
             with suppress(_NotPlain, UserError, UnicodeError):  # `parse_record` words the refusal
                 scanner.take_plain(objects, index, partition_max, read_part, read_headers, found)
         if found:
-            yield list(map(given_record, found))
+            yield found
         if (index := index + len(found)) < len(objects):
             yield index
         index += 1

@@ -43,6 +43,7 @@ CHANGES = [
     *(("headers", each) for each in (0, "h", {"h": "v"}, [["h"]], [["h", {"a": 1}]])),
     ("headers", [["__value_schema_id", SCHEMA_ID]]),
     *(("value_subject", "s"), ("value_encoding", "hex"), ("vaule", "v"), ("topic", 1)),
+    *(("timestamp_type", each) for each in (0, None, [], "CREATE_TIME")),
 ]
 OBJECTS = st.builds(
     lambda omitted, changes: {n: v for n, v in USUAL.items() if n not in omitted} | dict(changes),

@@ -264,6 +264,7 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
         (KAF | {"payload": {"id": -ROUNDED}}, "has probably rounded"),
         (KAF | {"payload": {"id": 2**53}}, "has probably rounded"),  # from 2**53 + 1
         (SPARK | {"value": "dg=="}, "'dg==' is probably base64"),
+        ({"topic": "t", "offset": 4, "value": "dg==", "timestamp_type": 0}, "probably base64"),
         (SPARK | {"value": "eyJpZCI6NzB9"}, "is probably base64"),
         (SPARK | {"value": {"type": "Buffer", "data": [1]}}, "a Buffer of Node.js"),
         (RPK | {"value": "\ufffd", "key_subject": "s"}, "Export it with kcat -J"),

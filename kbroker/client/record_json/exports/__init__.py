@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
+from kbroker.storage.record.scanning import scanner
 
 from . import commands, kafka_ui, redpanda_console
 from .source import ENCODINGS, MISSING_VALUES, PARTS, TOOL_FIELD, Fields, Source, Tool
@@ -72,7 +73,7 @@ def tool_of(fields: Fields) -> Tool | None:
     """Return the tool that has exported a record, or None if it seems to be written by hand."""
     if fields.keys() <= _COMMON_FIELDS and not redpanda_console.is_from_redpanda_console(fields):
         return None  # most records, so they skip the other checks
-    if "timestamp_type" in fields:
+    if fields.get("timestamp_type") in scanner.TIMESTAMP_TYPE_NAMES:
         return Tool.KBROKER
     if redpanda_console.is_from_redpanda_console(fields):
         return Tool.REDPANDA_CONSOLE
