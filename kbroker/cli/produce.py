@@ -103,7 +103,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--encoding",
         metavar="NAME",
         type=text_encoding,
-        help="convert input without a byte order mark from this encoding to UTF-8, such as cp1252",
+        help="convert the input from this encoding to UTF-8, such as cp1252",
     )
     decoding.add_argument(
         "--binary",

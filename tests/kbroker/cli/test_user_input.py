@@ -105,6 +105,22 @@ def test_a_first_line_that_is_shorter_than_a_byte_order_mark_is_not_held_back(li
     assert transcoder.convert(bytes(range(256))) == bytes(range(256))
 
 
+@pytest.mark.parametrize("encoding", ["utf-32", "utf-32-le", "utf-32-be", "utf-16-le", "utf-8"])
+def test_a_named_encoding_is_used_although_the_input_has_a_mark(terminal, topic, encoding):
+    text = "é\nb\n" if encoding == "utf-32" else "\ufeffé\nb\n"
+    terminal.run("produce", topic, f"--encoding={encoding}", typed=text.encode(encoding))
+    assert records(terminal, topic) == [(None, "é"), (None, "b")]
+
+
+@pytest.mark.parametrize("mark", ["", "\ufeff"])
+@pytest.mark.parametrize("encoding", ["utf-32-le", "utf-32-be"])
+def test_utf_32_without_the_option_is_not_stored_in_pieces(terminal, topic, mark, encoding):
+    error = terminal.run("produce", topic, typed=f"{mark}a\nb\n".encode(encoding), status=1)
+    assert "Add --encoding utf-32" in error
+    terminal.run("produce", topic, typed=b"\0\0\0\0\1a\n\0\0\0\0\1b\n")
+    assert records(terminal, topic) == [(None, "\0\0\0\0\1a"), (None, "\0\0\0\0\1b")]
+
+
 def test_latin_1_is_converted_if_it_is_named():
     assert Transcoder("iso-8859-1").convert(b"jos\xe9\x80\n") == "josé\x80\n".encode()
 
