@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import IntEnum
-from itertools import repeat
+from itertools import compress, repeat
 from typing import TYPE_CHECKING, NamedTuple
 
 import trio
@@ -14,7 +14,7 @@ from kbroker.client.cluster import by_leader
 from kbroker.client.errors import BrokerError, ClientError, check, error_code, is_retriable
 from kbroker.storage.errors import StorageError
 from kbroker.storage.record import any_format
-from kbroker.storage.record.batch import MAGIC, columns_in, payload
+from kbroker.storage.record.batch import INT64_MAX, MAGIC, columns_in, payload
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from kbroker.wire.messages.list_offsets import (
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster, TopicPartition
     from kbroker.storage.record.batch import BatchHeader, TimestampType
     from kbroker.storage.record.record import Record
+    from kbroker.storage.record.scanner import Columns
 
 BEGINNING = -2  # special ListOffsets timestamps
 END = -1
@@ -196,22 +197,32 @@ class FetchedBatch(NamedTuple):
 
         Raises ClientError if the batch is corrupt.
         """
-        kind = self.header.timestamp_type
+        offsets, timestamps, *contents = self.columns(content)
+        topics, partitions = repeat(self.where[0]), repeat(self.where[1])
+        kinds = repeat(self.header.timestamp_type)
+        columns = (topics, partitions, offsets, timestamps, kinds, *contents)
+        return list(map(ConsumedRecord, *columns, strict=False))
+
+    def columns(self, content: bytes | None, end_offset: int = INT64_MAX) -> Columns:
+        """Return the fields of the records that `split` gives, up to `end_offset`, as lists."""
         with told_of(self.where):
             if content is None:
-                return [
-                    ConsumedRecord(
-                        *self.where, each.offset, each.timestamp, kind, each.key, each.value, ()
-                    )
-                    for each in self.records()
-                ]
-            offsets, timestamps, keys, values, headers = columns_in(content, self.header)
-        topics, partitions = repeat(self.where[0]), repeat(self.where[1])
-        columns = (topics, partitions, offsets, timestamps, repeat(kind), keys, values, headers)
-        records, position = map(ConsumedRecord, *columns, strict=False), self.position
-        if min(offsets, default=position) >= position:
-            return list(records)
-        return [each for each in records if each.offset >= position]
+                old = list(self.records())
+                columns: Columns = (
+                    [each.offset for each in old],
+                    [each.timestamp for each in old],
+                    [each.key for each in old],
+                    [each.value for each in old],
+                    [()] * len(old),
+                )
+            else:
+                columns = columns_in(content, self.header)
+        offsets = columns[0]
+        if offsets and not self.position <= min(offsets) <= max(offsets) < end_offset:
+            is_wanted = [self.position <= each < end_offset for each in offsets]
+            for column in columns:
+                column[:] = compress(column, is_wanted)  # type: ignore[arg-type]
+        return columns
 
 
 @dataclass(frozen=True, slots=True)

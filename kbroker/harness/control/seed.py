@@ -211,12 +211,7 @@ class SeedReader:
         self._position += len(chunk.values)
         topic: str | None = None
         for index, fields in enumerate(chunk.values):
-            if (
-                topic
-                and type(fields) is dict
-                and "value" in fields
-                and fields.get("topic") == topic
-            ):
+            if type(fields) is dict and "value" in fields and fields.get("topic", "") == topic:
                 continue
             own = self.add_line(fields, chunk.where(index), path, position + index)
             if own != topic:
@@ -360,17 +355,23 @@ def with_records(entries: Iterable[Entry], records: Iterable[GivenRecord]) -> li
 
 def read_objects(path: str, fill: Callable[[str], str] = str) -> Iterator[tuple[str, object]]:
     """Yield (location, JSON object) for each object in a `--seed` file. Raises UserError."""
-    for chunk in _chunks(path, fill):
-        yield from ((chunk.where(index), each) for index, each in enumerate(chunk.values))
+    return seed_input(path).read_all(_lines(path, fill))
+
+
+def seed_input(name: str) -> JsonInput:
+    return JsonInput(f"The seed {name}, line")
 
 
 def _chunks(path: str, fill: Callable[[str], str]) -> Iterator[Chunk]:
+    objects = seed_input(path)
+    yield from objects.read(_lines(path, fill))
+    objects.finish()
+
+
+def _lines(path: str, fill: Callable[[str], str]) -> list[str]:
     # Not splitlines, which also splits at characters that a JSON string may contain.
     text = fill(read_text(path, "The seed", "surrogateescape"))
-    lines = text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
-    reader = JsonInput(f"The seed {path}, line")
-    yield from reader.read(lines)
-    reader.finish()
+    return text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
 
 
 def _extent(entries: Sequence[Entry]) -> Extent:

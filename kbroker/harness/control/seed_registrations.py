@@ -34,6 +34,7 @@ SCHEMA_LINE_FIELDS: Final = (
     *("id", "guid", "deleted", *CONTRACT_FIELDS),
 )
 USE_FIELDS: Final = {"key_schemas": "key", "value_schemas": "value"}
+_GUID: Final = "[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 _TYPES: Final = {".avsc": "AVRO", ".proto": "PROTOBUF", ".json": "JSON"}
 
 
@@ -70,9 +71,7 @@ def parse_schema_line(fields: Fields, seed_path: str, where: str, position: int)
             raise UserError(f"{where}: {name} must be a string.")
     if type(schema_id := fields.get("id", 0)) is not int or not 0 <= schema_id < 1 << 31:
         raise UserError(f"{where}: id must be a schema id.")
-    if "guid" in fields and not re.fullmatch(
-        "[0-9a-f]{8}(-[0-9a-f]{4}){4}[0-9a-f]{8}", fields["guid"]
-    ):
+    if "guid" in fields and not re.fullmatch(_GUID, fields["guid"]):
         raise UserError(f"{where}: guid must be a UUID in lower case.")
     if not isinstance(is_deleted := fields.get("deleted", False), bool):
         raise UserError(f"{where}: deleted must be true or false.")
