@@ -49,6 +49,22 @@ def handle(
 ) -> OffsetFetchResponse | Coroutine[Any, Any, OffsetFetchResponse]:
     if ctx.api_version == 0:
         return _refuse_version_0(request)
+    if ctx.services.groups.runtime.is_syncing:
+        return _fetch_after_syncs(request, ctx)
+    return _fetch_as_leader(request, ctx)
+
+
+async def _fetch_after_syncs(
+    request: OffsetFetchRequest, ctx: RequestContext
+) -> OffsetFetchResponse:
+    await ctx.services.groups.runtime.wait_synced()
+    response: OffsetFetchResponse = await completed(_fetch_as_leader(request, ctx))
+    return response
+
+
+def _fetch_as_leader(
+    request: OffsetFetchRequest, ctx: RequestContext
+) -> OffsetFetchResponse | Coroutine[Any, Any, OffsetFetchResponse]:
     if not ctx.services.groups.has_session():
         return _prove_and_fetch(request, ctx)
     return _fetch_all(request, ctx)

@@ -382,6 +382,11 @@ class Partition:
         """Return the future for the commit of all that the log holds now."""
         return CommitFuture(self._commits, self.log.log_end_offset - 1)
 
+    def sync_future(self) -> CommitFuture | None:
+        """Return the future for the sync of all that the log holds now, if commits wait for one."""
+        flushing = self.flushing
+        return None if flushing is None else flushing.add_write(self.log.log_end_offset - 1)
+
     def append_local(
         self,
         batch: bytearray | memoryview,

@@ -87,6 +87,7 @@ class GroupAdministration(Coordinator[GroupShard]):
     ) -> list[T]:
         """Describe groups partition by partition, which is the order of Kafka's response."""
         turns = turns or Turns()
+        await self._runtime.wait_synced()
         by_partition, failed = await turns.run(self._by_partition(group_ids))
         described = []
         for index, ids in by_partition:
@@ -119,6 +120,7 @@ class GroupAdministration(Coordinator[GroupShard]):
         self, states: list[str], types: list[str], turns: Turns | None = None
     ) -> ListGroupsResponse:
         """List this broker's groups. Filters are case-insensitive, and empty ones match all."""
+        await self._runtime.wait_synced()
         if self._runtime.is_loading:
             return ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         return await self._list_loaded(

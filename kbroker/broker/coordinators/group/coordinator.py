@@ -333,7 +333,8 @@ class GroupCoordinator(GroupAdministration):
 
         Some consumers take an error to mean that they have no offset, and skip records. So this
         waits, and may fail, only where Kafka does. A replaced coordinator has old offsets: unless
-        this broker `has_session`, call `prove_leadership` first.
+        this broker `has_session`, call `prove_leadership` first. If the runtime `is_syncing`, call
+        its `wait_synced` first.
         """
 
         def failed(error: ErrorCode) -> OffsetFetchResponseGroup:

@@ -93,6 +93,7 @@ class OldGroupCoordinator(GroupCoordinator):
         self, states: list[str], types: list[str], turns: Turns | None = None
     ) -> ListGroupsResponse:
         """List groups. Filters are not trimmed, and an error still has the loaded groups."""
+        await self._runtime.wait_synced()
         is_loading = self._runtime.is_loading
         response = await self._list_loaded(
             {*map(str.lower, states)}, {*map(str.lower, types)}, turns or Turns()

@@ -58,7 +58,7 @@ class Coordinator[ShardT: Shard]:
 
     @property
     def runtime(self) -> CoordinatorRuntime[ShardT]:
-        """The partitions and timers, for a test's clock."""
+        """The partitions, their syncs, and the timers for a test's clock."""
         return self._runtime
 
     def start(self, nursery: trio.Nursery) -> None:

@@ -306,6 +306,25 @@ class CoordinatorRuntime[ShardT: Shard]:
         code = await last_written.result(deadline_s)
         return _COORDINATOR_ERRORS.get(code, code)
 
+    @property
+    def is_syncing(self) -> bool:
+        """Whether `wait_synced` has anything to wait for."""
+        return bool(self._syncs())
+
+    async def wait_synced(self) -> None:
+        """Wait until the records written so far are on this broker's disk, before a read.
+
+        A read shows committed state, and not every response waits for its records. Without this, a
+        client could miss its own change for as long as a sync takes. As in Kafka, a read does not
+        wait for other replicas. After the commit timeout, it shows what is committed by then.
+        """
+        deadline_s = self.commit_deadline_s()
+        for sync in self._syncs():
+            await sync.result(deadline_s)
+
+    def _syncs(self) -> list[CommitFuture]:
+        return [sync for each in self._partitions.values() if (sync := each.replica.sync_future())]
+
     def prove(self, partition: CoordinatedPartition[ShardT], record: Any) -> Proof:
         """Begin to prove that no other broker coordinates the partition now.
 

@@ -83,6 +83,10 @@ class LeaderReplica(Protocol):
         """Return the wait for the commit of all that the log holds now."""
         ...
 
+    def sync_future(self) -> CommitFuture | None:
+        """Return the wait for the sync of all that the log holds now, if commits wait for one."""
+        ...
+
 
 class CoordinatedPartition[ShardT: Shard]:
     """One partition with its shard, from election to resignation."""

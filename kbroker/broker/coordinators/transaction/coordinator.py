@@ -367,6 +367,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
     ) -> list[DescribedTransaction]:
         """Describe transactional ids, without the writes that this leader has yet to commit."""
         turns = turns or Turns()
+        await self._runtime.wait_synced()
         described: list[DescribedTransaction] = []
         for transactional_id in transactional_ids:
             try:
@@ -382,6 +383,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         self, request: ListTransactionsRequest, turns: Turns | None = None
     ) -> ListTransactionsResponse:
         """List this broker's transactions. Raises RequestError if the pattern is invalid."""
+        await self._runtime.wait_synced()
         if self._runtime.is_loading:
             return ListTransactionsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         is_wanted = _filter(request, self._runtime.now().wall_ms)

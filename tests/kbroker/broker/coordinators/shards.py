@@ -432,6 +432,9 @@ class MemoryPartition:
     def log_end_future(self) -> CommitFuture:
         return CommitFuture(self.commits, self.log_end_offset - 1)
 
+    def sync_future(self) -> None:
+        """Return None, because this log is never synced."""
+
     def commit(self) -> None:
         self.commits.release(self.log_end_offset)
 
