@@ -32,6 +32,8 @@ from kbroker.compat.differential.scenarios.twice import LEFT_OUT
 from kbroker.compat.plugin import SUITE
 from kbroker.compat.reports.baseline import Baseline, keyed_fields, read_baseline
 from kbroker.wire.schema import tagged, untagged
+from tests.bench import admin, load
+from tests.kit.slow_disk import SYNC_MS, slow_disk_environment
 
 from .between_releases import cause_of, causes, differences
 from .coverage import lacks
@@ -56,9 +58,12 @@ def fresh_apache(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BrokerPro
 
 
 @contextmanager
-def fresh_kbroker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BrokerProcess]:
+def fresh_kbroker(
+    tmp_path_factory: pytest.TempPathFactory, **environment: str
+) -> Iterator[BrokerProcess]:
     """Start a new kbroker for each run, since a feature level that was raised stays."""
-    yield from _running(Kbroker(tmp_path_factory.mktemp("kbroker"), SETTINGS))
+    folder = tmp_path_factory.mktemp("kbroker")
+    yield from _running(Kbroker(folder, SETTINGS, environment=environment))
 
 
 def _running(broker: BrokerProcess) -> Iterator[BrokerProcess]:
@@ -90,6 +95,19 @@ def test_kbrokers_responses_match_the_recording_of_apache_kafka(replayed: Run) -
     assert not report.differences, as_text(report)
     assert not report.lacking, f"steps that are not in the recording; {AGAIN}\n{as_text(report)}"
     assert report.steps > 10_000
+
+
+@pytest.mark.full
+def test_kbrokers_responses_match_the_recording_on_a_slow_disk(tmp_path, tmp_path_factory) -> None:
+    recording = read(recorded(chosen()))
+    with fresh_kbroker(tmp_path_factory, **slow_disk_environment(tmp_path)) as kbroker:
+        # The disk is slow, and the broker waits for it.
+        admin.create_topics(kbroker, {"synced": 1}, a_request=1)
+        admin.produce_to_all(kbroker, {"synced": 1})
+        assert load.single(kbroker, "synced", 20, 0, 1, acks=-1)[0] >= 20 * SYNC_MS
+        run = compare_with_recording(recording, kbroker, all_scenarios(), at_once=AT_ONCE)
+    assert not run.report.differences, as_text(run.report)
+    assert run.report.steps > 10_000
 
 
 def test_kbrokers_baseline_lists_exactly_its_intended_differences_with_their_reasons(
