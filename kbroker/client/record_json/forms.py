@@ -78,7 +78,7 @@ _STORED_FIELDS = RECORD_FIELDS - {"topic", "offset", "timestamp_type"}
 # Exports have these, and they say nothing about what a producer sends.
 _UNUSED_FIELDS = ("timestampType", "leaderEpoch", "leader_epoch")
 DECIMAL_FORMS = ("text", "bytes")
-_TIMESTAMP_TYPES = {
+TIMESTAMP_TYPES = {
     TimestampType.NO_TIMESTAMP_TYPE: "NoTimestampType",
     TimestampType.CREATE_TIME: "CreateTime",
     TimestampType.LOG_APPEND_TIME: "LogAppendTime",
@@ -176,7 +176,7 @@ def record_fields(record: ConsumedRecord) -> dict[str, Any]:
         "partition": record.partition,
         "offset": record.offset,
         "timestamp": record.timestamp_ms,
-        "timestamp_type": _TIMESTAMP_TYPES[record.timestamp_type],
+        "timestamp_type": TIMESTAMP_TYPES[record.timestamp_type],
         "key": record.key,
         "value": record.value,
         "headers": [[name, value] for name, value in record.headers] if record.headers else [],
@@ -199,7 +199,7 @@ class LineFormat:
             record.partition,
             record.offset,
             record.timestamp_ms,
-            encode_basestring(_TIMESTAMP_TYPES[record.timestamp_type]),
+            encode_basestring(TIMESTAMP_TYPES[record.timestamp_type]),
             "null" if record.key is None else self._encode(bytes_json(record.key)),
             self._encode(bytes_json(record.value)),
             self._encode(record.headers) if record.headers else "[]",
