@@ -39,6 +39,9 @@ _ADDRESS_KEYS: Final = ("host.name", "port", "advertised.host.name", "advertised
 _OFFSETS_REPLICAS: Final = "offsets.topic.replication.factor"
 # Above 1, these keep a single broker from having groups, new topics or writes with acks=all.
 _REPLICA_COUNTS: Final = (_OFFSETS_REPLICAS, "default.replication.factor", "min.insync.replicas")
+# Brokers on one machine need a published port each. These are usual for the first and the second.
+_FIRST_PORTS: Final = ("9092", "19092", "29092")
+_SECOND_PORTS: Final = ("9093", "19093", "29093", "39092")
 _HOW_TO_JOIN: Final = (
     "To form one cluster, give every broker the same variable with the id and host of each and an "
     "unused port, such as "
@@ -105,7 +108,20 @@ def _evidence_of_cluster(keys: Mapping[str, str]) -> str | None:
         for host in _advertised_hosts(keys):
             if re.fullmatch(numbered, host):
                 return f"{broker_id} on the host {host}"
+    published = _published_ports(keys)
+    if broker_id == "broker.id=2" and published.isdisjoint(_FIRST_PORTS):
+        for port in sorted(published.intersection(_SECOND_PORTS)):
+            return f"{broker_id} with the published port {port}"
     return None
+
+
+def _published_ports(keys: Mapping[str, str]) -> set[str]:
+    """Return the advertised ports, except those at the name of a compose service."""
+    return {
+        each.rpartition(":")[2]
+        for each in entries(keys.get("advertised.listeners", ""))
+        if not re.fullmatch(r"(?!localhost$)[\w-]+", host_of(each).lower())
+    }
 
 
 def _first_above_one(keys: Mapping[str, str], *names: str) -> str | None:

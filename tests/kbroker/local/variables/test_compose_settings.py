@@ -38,6 +38,14 @@ MEMBER = ZOOKEEPER | {
 }
 
 
+def published(address):
+    return {
+        "ADVERTISED_LISTENERS": f"PLAINTEXT://kafka:9092,HOST://{address}",
+        "LISTENER_SECURITY_PROTOCOL_MAP": "PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT",
+        "OFFSETS_TOPIC_REPLICATION_FACTOR": "1",
+    }
+
+
 @pytest.fixture
 def config(monkeypatch, tmp_path):
     """Return a function from options, and variables without KAFKA_, to the configuration."""
@@ -473,6 +481,9 @@ def test_settings_that_suggest_a_cluster_get_a_warning_with_the_fix(
         ({"MIN_INSYNC_REPLICAS": "2"}, "min.insync.replicas=2"),
         ({"BROKER_ID": "2", "ADVERTISED_HOST_NAME": "kafka2"}, "kafka2"),
         ({"BROKER_ID": "3", "ADVERTISED_LISTENERS": "PLAINTEXT://broker-03.lan:1"}, "broker-03"),
+        ({"BROKER_ID": "2", "ADVERTISED_LISTENERS": "PLAINTEXT://localhost:9093"}, "port 9093"),
+        ({"BROKER_ID": "2", **published("127.0.0.1:29093")}, "port 29093"),
+        ({"BROKER_ID": "2", **published("host.docker.internal:39092")}, "port 39092"),
     ],
 )
 def test_one_of_several_zookeeper_brokers_is_refused_without_voters(config, variables, cause):
@@ -481,6 +492,18 @@ def test_one_of_several_zookeeper_brokers_is_refused_without_voters(config, vari
     alone = re.findall(r"VOTERS=(\S+)", str(refusal.value))[-1]
     found = config(**ZOOKEEPER, **variables, CONTROLLER_QUORUM_VOTERS=alone)
     assert found.process_roles == ("broker", "controller")
+
+
+@pytest.mark.parametrize(
+    ("broker_id", "address"),
+    [
+        *((2, "localhost:19092"), (2, "localhost:29092"), (2, "localhost:9094"), (2, "kafka:9093")),
+        *((0, "localhost:9093"), (1, "localhost:9093"), (3, "localhost:9094")),
+        (1001, "localhost:9093"),
+    ],
+)
+def test_a_single_zookeeper_broker_starts_with_any_id(config, broker_id, address):
+    assert config(**ZOOKEEPER, **published(address), BROKER_ID=str(broker_id)).node_id == broker_id
 
 
 def test_the_voters_make_a_zookeeper_broker_a_member_of_the_quorum(config):
