@@ -44,9 +44,12 @@ records. With --by-key, a record goes to the partition that Java's clients would
 instead, which is slower.
 
 The group gets offsets at the start of TARGET, so its consumers read all of it, whatever their
-`auto.offset.reset`. Without --commit, the group may still have members. Its offsets cannot be set
-then, and a warning says that its consumers need `auto.offset.reset=earliest`. A group without
-offsets in SOURCE is usually a mistyped name, so --commit refuses it, or asks at a terminal.
+`auto.offset.reset`. Without --commit, the group may still have members. A group without offsets in
+SOURCE is usually a mistyped name, so --commit refuses it, or asks at a terminal.
+
+After a spread without --group, a consumer may start at the end of TARGET and skip the backlog. So
+--back is refused until a run has named the group, and that is refused once the group has begun to
+read TARGET. --from-beginning lifts both refusals.
 
 If the command is interrupted or killed, run it again. It continues where it was, and no record is
 lost or written twice, because records and positions are written in one transaction. Consumers that
@@ -97,7 +100,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--from-beginning",
         action="store_true",
-        help="with --commit: go on even if GROUP has no offsets in SOURCE",
+        help="with --commit: go on even if GROUP has no offsets in SOURCE; after a spread without "
+        "--group: confirm that GROUP reads TARGET from its beginning",
     )
     parser.add_argument(
         "--back",
@@ -118,18 +122,21 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace) -> int:
     if arguments.source == arguments.target:
         raise UserError("SOURCE and TARGET are the same topic.")
-    for option in ("commit", "back"):
+    for option in ("commit", "back", "from_beginning"):
         if getattr(arguments, option) and arguments.group is None:
-            raise UserError(f"--{option} needs --group.")
-    if arguments.from_beginning and not arguments.commit:
-        raise UserError("--from-beginning is only for --commit.")
+            raise UserError(f"--{option.replace('_', '-')} needs --group.")
     if arguments.delete and not arguments.back:
         raise UserError("--delete is only for --back.")
     if arguments.back and (arguments.partitions or arguments.by_key or arguments.commit):
         raise UserError("--back cannot be combined with --partitions, --by-key or --commit.")
     as_json = arguments.json or not is_terminal()
     plan = SpreadPlan(
-        arguments.source, arguments.target, arguments.group, arguments.by_key, arguments.commit
+        arguments.source,
+        arguments.target,
+        arguments.group,
+        arguments.by_key,
+        arguments.commit,
+        arguments.from_beginning,
     )
     if arguments.commit and not arguments.from_beginning:
         _confirm_group(arguments, plan, may_ask=not as_json and streams.is_terminal(sys.stdin))

@@ -25,8 +25,14 @@ from kbroker.storage.record.record import RECORD_BYTES_MAX
 from kbroker.storage.record.scanning import MALFORMED, invalid_record, scanner
 from kbroker.wire.errors import ErrorCode
 
-from .plan import agreed_options, check_moved_group, check_without_members, positions_group
-from .target import adjust_target, commit_start_offsets
+from .plan import (
+    agreed_options,
+    check_moved_group,
+    check_without_members,
+    positions_group,
+    stored_options,
+)
+from .target import adjust_target, check_new_reader, missing_start_offsets
 
 if TYPE_CHECKING:
     import random
@@ -71,16 +77,18 @@ async def spread(
     """
     await check_moved_group(cluster, plan)
     positions_id = await positions_group(cluster, plan)
-    metadata = (await agreed_options(cluster, plan, positions_id)).metadata
+    options = await agreed_options(cluster, plan, positions_id)
+    metadata, group_id = options.metadata, options.group_id
     counts = await _counts(cluster, plan.target)
     if any(counts) and not await committed_offsets(cluster, positions_id):
         raise ClientError(
             f"Topic {plan.target!r} has records that were not spread from this source. Choose a "
             "topic that is empty or does not exist."
         )
+    stored = await stored_options(cluster, positions_id)
+    if plan.group_id is not None and stored is not None and stored.group_id is None:
+        await check_new_reader(cluster, plan, plan.group_id)
     batch_bytes_max = await adjust_target(cluster, plan.target, warn)
-    if plan.group_id is not None:
-        await commit_start_offsets(cluster, plan.target, plan.group_id, warn)
     producer = TransactionalProducer(
         cluster,
         plan.target,
@@ -90,6 +98,12 @@ async def spread(
         batch_bytes=min(BATCH_BYTES, batch_bytes_max),
     )
     await producer.start()  # ends an earlier run's open transaction before any read
+    if group_id is not None and (
+        first := await missing_start_offsets(cluster, plan.target, group_id)
+    ):
+        # A group with members accepts the offsets of a non-member only in a transaction.
+        await producer.send_offsets(group_id, first)
+        await producer.commit()
     starts = await _starts(cluster, plan, positions_id, metadata)
     ends = await offsets_for(cluster, dict.fromkeys(starts, END), Isolation.READ_COMMITTED)
     shares = _Shares(counts)

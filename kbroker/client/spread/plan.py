@@ -30,6 +30,7 @@ class SpreadPlan(NamedTuple):
     group_id: str | None = None  # the owner of the backlog; None spreads the whole source
     by_key: bool = False  # records with the same key keep their order
     moves_group: bool = False  # the group's offsets in the source follow the positions
+    from_beginning: bool = False  # the user says that the group has skipped nothing in the target
 
     @property
     def moved_group_id(self) -> str | None:
@@ -99,14 +100,10 @@ async def has_offsets(cluster: Cluster, group_id: str, topic: str) -> bool:
     return any(name == topic for name, _ in await committed_offsets(cluster, group_id))
 
 
-async def has_members(cluster: Cluster, group_id: str) -> bool:
-    listings = await find_groups(cluster, [group_id])
-    return any(listing.state not in WITHOUT_MEMBERS for listing in listings.values())
-
-
 async def check_without_members(cluster: Cluster, group_id: str) -> None:
     """Raise ClientError if the group has members, which would overwrite its offsets."""
-    if await has_members(cluster, group_id):
+    listings = await find_groups(cluster, [group_id])
+    if any(listing.state not in WITHOUT_MEMBERS for listing in listings.values()):
         raise ClientError(
             f"Group {group_id!r} has members, so its offsets cannot be moved. Stop its "
             "consumers, and run the command again: it goes on where it was."

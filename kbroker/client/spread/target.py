@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
 from kbroker.client.admin.configs import Change, Resource, alter_configs, describe_configs
 from kbroker.client.admin.group_offsets import commit_offsets, delete_group
-from kbroker.client.admin.groups import committed_offsets, describe_group, find_group
+from kbroker.client.admin.groups import committed_offsets, describe_group, find_groups
 from kbroker.client.admin.topics import create_topic, delete_topic
 from kbroker.client.errors import ClientError
 from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.storage.record.record import RECORD_BYTES_MAX
 from kbroker.wire.codes import ConfigOperation, ConfigSource, ResourceType
 
-from .plan import check_without_members, has_members, positions_group, stored_options
+from .plan import check_without_members, positions_group, stored_options
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -112,26 +113,35 @@ def _needed_changes(described: Mapping[str, Config]) -> list[Change]:
     ]
 
 
-async def commit_start_offsets(
-    cluster: Cluster, target: str, group_id: str, warn: Callable[[str], None]
-) -> None:
-    """Commit the start of each partition of the target in which the group has no offset.
+async def missing_start_offsets(
+    cluster: Cluster, target: str, group_id: str
+) -> dict[TopicPartition, int]:
+    """Return the start of each partition of the target in which the group has no offset.
 
     Without them, a consumer with default settings would start at the end and skip the backlog.
     """
     partitions = [(target, each.index) for each in cluster.topics[target].partitions]
-    committed = await committed_offsets(cluster, group_id)
+    committed = await committed_offsets(cluster, group_id, is_stable=True)
     missing = [where for where in partitions if where not in committed]
-    if not missing:
+    return await offsets_for(cluster, dict.fromkeys(missing, BEGINNING))
+
+
+async def check_new_reader(cluster: Cluster, plan: SpreadPlan, group_id: str) -> None:
+    """Raise ClientError if a group that no run has named has begun to read the target.
+
+    It had no start offsets there, and a commit does not show whether records were read or skipped.
+    """
+    if plan.from_beginning or await _is_empty(cluster, plan.target):
         return
-    if await has_members(cluster, group_id):
-        warn(
-            f"Group {group_id!r} has members, so its offsets in {target!r} cannot be set. Its "
-            "consumers need auto.offset.reset=earliest there, or they will skip the backlog."
+    committed = await committed_offsets(cluster, group_id, is_stable=True)
+    has_moved = any(at for (topic, _), at in committed.items() if topic == plan.target)
+    if has_moved or await _is_assigned(cluster, plan.target, group_id):
+        raise ClientError(
+            f"Topic {plan.target!r} was filled without --group, so consumers of {group_id!r} may "
+            "have started at its end and skipped the backlog. If they started at its beginning, "
+            "add --from-beginning. Otherwise stop them, and first run: kbroker groups "
+            f"reset-offsets {shlex.quote(group_id)} --topic {plan.target} --to-earliest --execute"
         )
-        return
-    starts = await offsets_for(cluster, dict.fromkeys(missing, BEGINNING))
-    await cluster.retry(lambda: commit_offsets(cluster, group_id, starts))
 
 
 async def go_back(
@@ -152,7 +162,16 @@ async def go_back(
     if not positions:
         raise ClientError(f"Nothing was spread from {plan.source!r} over {plan.target!r}.")
     stored = await stored_options(cluster, positions_id)
-    if stored is not None and stored.group_id not in (None, group_id):
+    if stored is None or stored.group_id is None:
+        await check_new_reader(cluster, plan, group_id)
+        if not (plan.from_beginning or await _is_empty(cluster, plan.target)):
+            by_key = " --by-key" if stored and stored.key_partitions else ""
+            raise ClientError(
+                f"Topic {plan.target!r} was filled without --group, so consumers of {group_id!r} "
+                "may start at its end and skip the backlog. Before they start, run: kbroker "
+                f"spread {plan.source} {plan.target} --group {shlex.quote(group_id)}{by_key}"
+            )
+    elif stored.group_id != group_id:
         raise ClientError(
             f"Topic {plan.target!r} holds the backlog of group {stored.group_id!r}, not of "
             f"{group_id!r}."
@@ -169,24 +188,33 @@ async def go_back(
         await check_without_members(cluster, group_id)
         await cluster.retry(lambda: commit_offsets(cluster, group_id, behind))
     if deletes:
-        await _check_unread(cluster, plan.target, group_id)
+        if await _is_assigned(cluster, plan.target, group_id):
+            raise ClientError(
+                f"Consumers of group {group_id!r} still read {plan.target!r}. Stop them before it "
+                "is deleted."
+            )
         await delete_topic(cluster, plan.target)
         await cluster.retry(lambda: delete_group(cluster, positions_id))
 
 
-async def _check_unread(cluster: Cluster, topic: str, group_id: str) -> None:
-    """Raise ClientError if a member of the group is assigned a partition of the topic."""
-    described = await describe_group(cluster, await find_group(cluster, group_id))
-    if any(where[0] == topic for member in described.members for where in member.partitions):
-        raise ClientError(
-            f"Consumers of group {group_id!r} still read {topic!r}. Stop them before it is deleted."
-        )
+async def _is_assigned(cluster: Cluster, topic: str, group_id: str) -> bool:
+    """Return True if a member of the group is assigned a partition of the topic."""
+    for listing in (await find_groups(cluster, [group_id])).values():
+        members = (await describe_group(cluster, listing)).members
+        return any(where[0] == topic for member in members for where in member.partitions)
+    return False
+
+
+async def _is_empty(cluster: Cluster, topic: str) -> bool:
+    partitions = [(topic, each.index) for each in cluster.topics[topic].partitions]
+    return not any((await offsets_for(cluster, dict.fromkeys(partitions, END))).values())
 
 
 async def _drain(cluster: Cluster, topic: str, group_id: str) -> Drain:
     partitions = [(topic, each.index) for each in cluster.topics[topic].partitions]
     first = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
-    ends = await offsets_for(cluster, dict.fromkeys(partitions, END), Isolation.READ_COMMITTED)
+    # Not the last stable offsets: the records of a transaction that is still open are unread too.
+    ends = await offsets_for(cluster, dict.fromkeys(partitions, END), Isolation.READ_UNCOMMITTED)
     committed = await committed_offsets(cluster, group_id, is_stable=True)
     left = {
         where: max(first[where], committed.get(where, 0))

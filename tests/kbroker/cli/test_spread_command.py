@@ -136,3 +136,35 @@ def test_a_resumed_run_must_have_the_options_of_the_first(terminal):
     assert "group 'owner'" in terminal.run(*words, "--back", "--delete", "--group=other", status=1)
     terminal.run("topics", "alter", "resumed-wide", "--partitions=3")
     assert "partitions were added" in terminal.run(*words, "--by-key", status=1)
+
+
+def spread_without_group(terminal, name):
+    """Spread two records, and return the words of that command with --group."""
+    terminal.run("topics", "create", f"{name}:1")
+    terminal.run("produce", name, typed="a\nb\n")
+    terminal.run("spread", name, f"{name}-wide", "--partitions=2")
+    return "spread", name, f"{name}-wide", f"--group={name}"
+
+
+def follow(terminal, refusal):
+    terminal.run(*refusal.rpartition("run: kbroker ")[2].split())
+
+
+def test_a_backlog_that_a_group_has_skipped_is_not_deleted_and_can_be_read(terminal):
+    words = spread_without_group(terminal, "skipped")
+    consume = ("consume", "skipped-wide", "--group=skipped", "--until-end")
+    assert terminal.run(*consume) == ""
+    refusal = terminal.run(*words, "--back", "--delete", status=1)
+    assert terminal.run(*words, status=1) == refusal
+    follow(terminal, refusal)
+    assert sorted(terminal.run(*consume).split()) == ["a", "b"]
+    terminal.run(*words, "--back", "--delete", "--from-beginning")
+    assert "skipped-wide" not in terminal.run("topics", "list")
+
+
+def test_a_group_that_is_named_before_it_reads_the_target_skips_nothing(terminal):
+    words = spread_without_group(terminal, "named")
+    follow(terminal, terminal.run(*words, "--back", status=1))
+    read = terminal.run("consume", "named-wide", "--group=named", "--until-end")
+    assert sorted(read.split()) == ["a", "b"]
+    terminal.run(*words, "--back", "--delete")

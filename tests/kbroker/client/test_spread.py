@@ -386,15 +386,14 @@ async def test_a_resumed_spread_keeps_the_groups_offsets_in_the_target():
         assert await committed_offsets(cluster, "billing") == {("wide", 0): 3, ("wide", 1): 0}
 
 
-async def test_spread_warns_about_an_active_group_that_it_does_not_move():
+async def test_a_group_with_members_gets_offsets_at_the_start_of_the_target_too():
     async with cluster_of(SOURCE) as (cluster, _):
-        warnings = []
+        await fill(cluster, range(20))
         async with joined(cluster, "billing", "orders", BEGINNING) as member:
             await member.join()
-            await run(
-                cluster, SpreadPlan("orders", "wide", "billing"), partitions=2, warn=warnings.append
-            )
-        assert "auto.offset.reset=earliest" in warnings[0]
+            await run(cluster, SpreadPlan("orders", "wide", "billing"), partitions=2)
+        async with joined(cluster, "billing", "wide", END) as member:
+            assert await member.join() == start_of("wide", 2)
 
 
 async def test_spread_resumes_from_positions_that_were_stored_without_options():
@@ -522,6 +521,19 @@ async def test_going_back_waits_until_the_group_has_consumed_the_target(
         assert sum(at for (topic, _), at in offsets.items() if topic == "orders") == 300
         await cluster.refresh(None)
         assert "wide" not in cluster.topics
+
+
+async def test_going_back_waits_for_a_transaction_that_is_open_in_the_target(autojump_clock):
+    async with cluster_of(SOURCE) as (cluster, _):
+        plan = SpreadPlan("orders", "wide", "billing")
+        await run(cluster, plan, partitions=1)
+        producer = TransactionalProducer(cluster, "wide", "t", random.Random(1), codec=Codec.NONE)
+        await producer.start()
+        producer.send(NOW_MS, None, b"late", [])
+        await producer.flush()
+        with trio.move_on_after(5):
+            await go_back(cluster, plan, "billing", deletes=True, report=lambda _: None)
+        assert await cluster.has_topic("wide")
 
 
 async def test_going_back_fails_if_nothing_was_spread() -> None:
