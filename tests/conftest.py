@@ -11,6 +11,7 @@ import pytest
 import trio
 import trio.testing
 
+from kbroker.common import threads
 from kbroker.pytest_plugin import _is_check_asked
 
 from . import randomness
@@ -30,9 +31,10 @@ YOUNG_OBJECTS_MAX = 20_000  # with Python's own threshold, collections take a te
 @pytest.fixture
 def busy_threads(monkeypatch: pytest.MonkeyPatch) -> BusyThreads:
     """Track the worker threads that the test is running."""
-    threads = BusyThreads(trio.to_thread.run_sync)
-    monkeypatch.setattr(trio.to_thread, "run_sync", threads.run_sync)
-    return threads
+    busy = BusyThreads(trio.to_thread.run_sync, threads.start)
+    monkeypatch.setattr(trio.to_thread, "run_sync", busy.run_sync)
+    monkeypatch.setattr(threads, "start", busy.start)
+    return busy
 
 
 @pytest.fixture

@@ -16,6 +16,7 @@ from kbroker.client.records.reading import (
     MAX_TIMESTAMP,
     list_offsets,
 )
+from kbroker.storage.log.flush import begin_flush
 from kbroker.turns.driver import Turns
 from tests.kit.reading import read_to_end
 
@@ -67,8 +68,10 @@ def test_a_seed_gives_the_same_run_in_another_process(seed: int, storm: str) -> 
 
 
 def test_a_sync_on_the_event_loop_of_a_serving_broker_ends_the_simulation(monkeypatch) -> None:
-    async def sync_without_a_thread(self, plan, flushed) -> None:
+    def sync_without_a_thread(log):
+        plan = begin_flush(log)
         plan.run()
+        return plan
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -76,7 +79,7 @@ def test_a_sync_on_the_event_loop_of_a_serving_broker_ends_the_simulation(monkey
             await create_topic(client, "t", 1, 1, {})
             await write(cluster, client, b"a")
 
-    monkeypatch.setattr("kbroker.broker.partitions.flusher.Flusher._run", sync_without_a_thread)
+    monkeypatch.setattr("kbroker.broker.partitions.flusher.begin_flush", sync_without_a_thread)
     with pytest.raises(AssertionError, match=r"node1 syncs /data/t-0/.* event loop: .*Flusher"):
         run(story)
 

@@ -182,7 +182,11 @@ def assemble(
         rng=rng,
     )
     server: Server = Server(
-        listeners, dispatcher, ConnectionLimits(config, network.look_up), grace_s=GRACE_S
+        listeners,
+        dispatcher,
+        ConnectionLimits(config, network.look_up),
+        grace_s=GRACE_S,
+        on_serving=replicas.flusher.serve,
     )
     for limits_changed in (server.limits_changed, member.limits_changed):
         configs.on_broker_change(limits_changed)

@@ -17,13 +17,12 @@ from kbroker.common.containment import contained
 from kbroker.storage.errors import DiskError, OutOfDescriptors, RollDue
 from kbroker.wire.errors import ErrorCode, RequestError
 
-from .flusher import FLUSH_THREADS_MAX
-
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from .partition import Partition
 
+SAVE_THREADS_MAX = 8
 # A batch tries so often to roll. A save may fail, or another epoch may begin during it.
 ATTEMPTS_MAX = 3
 FLUSHED_WITHIN_S = 30.0  # after which a batch that waits for a flush may time out
@@ -33,7 +32,7 @@ class Rolls:
     """Saves a broker's leader epochs, and queues its producers' appends that raised RollDue."""
 
     def __init__(self) -> None:
-        self._threads = trio.CapacityLimiter(FLUSH_THREADS_MAX)
+        self._threads = trio.CapacityLimiter(SAVE_THREADS_MAX)
         self._turn = trio.StrictFIFOLock()
         self._unsaved: dict[Partition, None] = {}
         self._has_unsaved = trio.Event()
@@ -86,7 +85,7 @@ class Rolls:
         """
         left = iter(partitions)
         async with trio.open_nursery() as nursery:
-            for _ in partitions[:FLUSH_THREADS_MAX]:
+            for _ in partitions[:SAVE_THREADS_MAX]:
                 nursery.start_soon(self._save_each, left)
 
     async def next_turn(self) -> None:

@@ -2,10 +2,8 @@
 
 Most become due through another request: an append completes fetches, and a follower's fetch
 completes a Produce. So the poller handles requests inside `call_then_complete_due`, which sends
-those responses without another pass of the event loop. An alarm serves deadlines, and whatever else
-makes an operation due.
-
-Limit: a connection has at most one delayed operation.
+those responses without another pass of the event loop. The flusher does the same when a sync ends.
+An alarm serves deadlines, and whatever else makes an operation due.
 """
 
 from __future__ import annotations
@@ -60,6 +58,7 @@ class Purgatory:
         self._running: dict[int, Worker] = {}  # the tasks of DelayedCoroutines
         self._workers = Workers(nursery)
         self._is_serving = False  # inside `call_then_complete_due`
+        self._after_turn: list[Callable[[], None]] = []
         self._now_s = trio.lowlevel.current_clock().current_time
         self._alarm = Alarm(partial(self.call_then_complete_due, self._note_expired))
         nursery.start_soon(self._alarm.run)
@@ -95,7 +94,17 @@ class Purgatory:
         function(*arguments)
         if self._due:
             self._complete_due()
+        while self._after_turn:
+            self._after_turn.pop()()
+            if self._due:
+                self._alarm.set(self._now_s())
         self._is_serving = False
+
+    def call_after_turn(self, function: Callable[[], None]) -> bool:
+        """Have a function called as `call_then_complete_due` ends. Return False outside of that."""
+        if self._is_serving:
+            self._after_turn.append(function)
+        return self._is_serving
 
     def _note_change(self, ticket: int) -> None:
         """Note that an operation is due, or has an earlier deadline."""

@@ -21,7 +21,7 @@ from .purgatory import Purgatory
 from .readiness import Readiness
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
 
     from kbroker.common.network.transport import Listener, Transport
     from kbroker.security.authentication.sides import ListenerSecurity
@@ -60,7 +60,9 @@ class Server:
         *,
         grace_s: float,
         heap: HeapTrimmer | None = None,
+        on_serving: Callable[[Purgatory], None] = lambda purgatory: None,
     ) -> None:
+        self._on_serving = on_serving
         self._listeners = listeners
         self._dispatcher = dispatcher
         self._limits = limits
@@ -111,6 +113,7 @@ class Server:
                 listener.start(backlog)
             async with trio.open_nursery() as serving:
                 purgatory = Purgatory(serving)
+                self._on_serving(purgatory)
                 shared = Shared(
                     dispatcher=self._dispatcher,
                     buffers=self._buffers,

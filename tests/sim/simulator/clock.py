@@ -6,6 +6,7 @@ import math
 import sys
 import threading
 import time
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import trio.abc
@@ -48,10 +49,11 @@ _WAITING_IN = frozenset(("threading", "trio._threads"))
 
 
 class BusyThreads:
-    """The calls of `trio.to_thread.run_sync` that are running or waiting for their thread."""
+    """The calls of `trio.to_thread.run_sync` and `threads.start` that have not ended."""
 
-    def __init__(self, run_sync: Callable[..., Awaitable[Any]]) -> None:
+    def __init__(self, run_sync: Callable[..., Awaitable[Any]], start: Callable[..., None]) -> None:
         self._run_sync = run_sync
+        self._start = start
         self._began: dict[object, float] = {}  # of each call: when, in real time
         self._working: set[int] = set()  # the ids of threads
 
@@ -63,6 +65,17 @@ class BusyThreads:
             return await self._run_sync(self._work, function, *args, **kwargs)
         finally:
             del self._began[call]
+
+    def start(self, function: Callable[[], Any], done: Callable[[Any], None]) -> None:
+        """Call `threads.start` and track the call."""
+        call = object()
+
+        def end(result: Any) -> None:
+            del self._began[call]
+            done(result)
+
+        self._start(partial(self._work, function), end)
+        self._began[call] = time.monotonic()
 
     def _work(self, function: Callable[..., Any], *args: Any) -> Any:
         self._working.add(threading.get_ident())

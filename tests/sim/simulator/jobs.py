@@ -9,12 +9,15 @@ from __future__ import annotations
 
 import threading
 from contextlib import contextmanager
+from contextvars import copy_context
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import outcome
 import trio
 from greenlet import GreenletExit, getcurrent, greenlet
+
+from kbroker.common import threads
 
 from .disk import PowerLoss
 
@@ -203,11 +206,18 @@ class Lock:
 @contextmanager
 def without_threads(run_sync: Callable[..., Any]) -> Iterator[None]:
     """Replace Trio's worker threads and `threading.Lock` with simulated ones inside the block."""
-    real_run_sync, real_lock = trio.to_thread.run_sync, threading.Lock
+
+    def start(function: Callable[[], Any], done: Callable[[outcome.Outcome[Any]], None]) -> None:
+        async def wait() -> None:
+            done(await outcome.acapture(run_sync, function, limiter=trio.CapacityLimiter(1)))
+
+        trio.lowlevel.spawn_system_task(wait, context=copy_context())
+
+    real = trio.to_thread.run_sync, threads.start, threading.Lock
+    threads.start = start
     trio.to_thread.run_sync = run_sync  # type: ignore[assignment]
     threading.Lock = Lock  # type: ignore[assignment]
     try:
         yield
     finally:
-        trio.to_thread.run_sync = real_run_sync
-        threading.Lock = real_lock
+        trio.to_thread.run_sync, threads.start, threading.Lock = real

@@ -28,8 +28,7 @@ MINUTE_S = 60
 
 async def stable_end(client: Client, index: int = 0) -> int:
     """Return the last stable offset, once the markers that are on their way are synced."""
-    await trio.testing.wait_all_tasks_blocked()
-    await trio.testing.wait_all_threads_completed()
+    await trio.sleep(0.001)  # virtual time waits for threads
     return (await read_committed(client, "t", index=index)).last_stable_offset
 
 

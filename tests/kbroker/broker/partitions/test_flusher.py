@@ -3,16 +3,23 @@
 from __future__ import annotations
 
 import errno
+import math
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
+import outcome
 import pytest
 import trio
 import trio.testing
 
+from kbroker.broker.partitions import flusher
+from kbroker.broker.server.purgatory import Purgatory
+from kbroker.common import threads
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import has_clean_shutdown
+from kbroker.storage.disk.flush_plan import FlushPlan
 from kbroker.storage.errors import DiskError, OutOfDescriptors
 from kbroker.storage.log.follower_append import append_assigned
 from tests.kbroker.broker.broker_parts import NOW_MS, new_directory
@@ -22,6 +29,8 @@ from tests.kbroker.broker.partitions.topic_logs import let_time_pass_until
 from .topic_logs import TopicLogs, new_topic_logs
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from kbroker.storage.log.unified_log import Log
 
 AT_EACH = {"flush.messages": "1"}
@@ -203,3 +212,115 @@ async def test_a_log_that_moves_during_a_flush_is_flushed_again_in_its_new_direc
     await let_time_pass_until(lambda: rig.partition.log.recovery_point == 1)
     await let_time_pass_until(lambda: rig.partition.high_watermark == 1)
     assert not rig.partition.offline
+
+
+@pytest.fixture
+def started(monkeypatch: pytest.MonkeyPatch) -> list[Callable[[], None]]:
+    """Replace the flusher's threads with calls that run a flush and its callback."""
+    calls = []
+
+    def start(function, done):
+        calls.append(lambda: done(outcome.capture(function)))
+
+    monkeypatch.setattr(threads, "start", start)
+    return calls
+
+
+async def test_a_turns_appends_share_a_thread_that_starts_in_that_turn(started, nursery):
+    rig, purgatory = await new_topic_logs(AT_EACH), Purgatory(nursery)
+    await nursery.start(rig.flusher.run)
+    rig.flusher.serve(purgatory)
+    purgatory.call_then_complete_due(rig.append, 3)
+    started.pop()()
+    assert (rig.partition.high_watermark, started) == (3, [])
+
+
+class Waiting:
+    """A response that waits for the high watermark to rise, and its connection."""
+
+    deadline_s, result = math.inf, None
+    is_due = is_sent = False
+
+    def progress(self, appended_bytes):
+        self.is_due = True
+        self.on_change()
+
+    def try_complete(self, is_expired):
+        return True
+
+    def resume(self, result, now_s):
+        return partial(setattr, self, "is_sent", True)
+
+
+async def test_the_end_of_a_flush_sends_its_responses_and_starts_the_next_one(started, nursery):
+    rig, purgatory, waiting = await new_topic_logs(AT_EACH), Purgatory(nursery), Waiting()
+    await nursery.start(rig.flusher.run)
+    rig.flusher.serve(purgatory)
+    purgatory.add(waiting, waiting)
+    rig.partition.add_listener(waiting)
+    for _ in range(2):
+        purgatory.call_then_complete_due(rig.append, 1)
+    started.pop()()
+    assert waiting.is_sent
+    started.pop()()
+    assert rig.partition.high_watermark == 2
+
+
+async def test_flushes_beyond_the_limit_wait_for_a_thread_in_order(started, nursery, monkeypatch):
+    monkeypatch.setattr(flusher, "FLUSH_THREADS_MAX", 2)
+    rig = TopicLogs()
+    await rig.add_topic(4, AT_EACH)
+    await nursery.start(rig.flusher.run)
+    partitions = [rig.table.leader("t", index) for index in range(4)]
+    for partition in partitions:
+        partition.append(batch(b"x"), NOW_MS, Origin.CLIENT)
+    running = []
+    for partition in partitions:
+        await trio.testing.wait_all_tasks_blocked()
+        running.append(len(started))
+        started.pop(0)()
+        assert partition.high_watermark == 1
+    assert running == [2, 2, 2, 1]
+
+
+async def test_a_flush_that_gets_no_thread_is_retried(autojump_clock, nursery, monkeypatch):
+    def refuse(function, done):
+        raise RuntimeError("can't start new thread")
+
+    rig = await new_topic_logs(AT_EACH)
+    await nursery.start(rig.flusher.run)
+    with monkeypatch.context() as patch:
+        patch.setattr(threads, "start", refuse)
+        rig.append(1)
+        await trio.sleep(1)
+    assert (rig.partition.high_watermark, rig.partition.offline) == (0, False)
+    await let_time_pass_until(lambda: rig.partition.high_watermark == 1)
+    rig.disk.power_loss(Random(1))
+    assert rig.disk.size("/data/t-0/partition.metadata")
+
+
+async def test_a_cancelled_flusher_waits_for_its_threads(started, nursery):
+    rig, scope, ended = await new_topic_logs(AT_EACH), trio.CancelScope(), trio.Event()
+
+    async def run():
+        with scope:
+            await rig.flusher.run()
+        ended.set()
+
+    rig.append(1)
+    nursery.start_soon(run)
+    await trio.testing.wait_all_tasks_blocked()
+    scope.cancel()
+    await trio.testing.wait_all_tasks_blocked()
+    assert not ended.is_set()
+    started.pop()()
+    await ended.wait()
+    assert rig.partition.log.recovery_point == 1
+
+
+async def test_a_broken_invariant_at_the_end_of_a_flush_ends_the_flusher(monkeypatch):
+    rig = await new_topic_logs(AT_EACH)
+    monkeypatch.setattr(FlushPlan, "run", lambda plan: None)
+    rig.append(1)
+    with pytest.RaisesGroup(pytest.RaisesExc(AssertionError, match="after it has run")):
+        await rig.flusher.run()
