@@ -174,12 +174,10 @@ async def _delete_offsets(cluster: Cluster, options: Options) -> None:
             results[topic, -1] = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             continue
         for index in indexes or range(len(cluster.topics[topic].partitions)):
-            try:
-                await cluster.retry(partial(_delete_offset, cluster, group, (topic, index)))
-                results[topic, index] = ErrorCode.NONE
-            except _Refused as refused:
-                results[topic, index] = refused.code
-    first = next((code for (_, index), code in results.items() if code and index >= 0), None)
+            results[topic, index] = await _deletion(cluster, group, [(topic, index)])
+    codes = [code for (_, index), code in results.items() if index >= 0]
+    # Without any partition, the request still shows whether the group exists.
+    first = next(filter(None, codes or [await _deletion(cluster, group, [])]), None)
     if first is None:
         print(f"Request succeeded for deleting offsets from group {group}.")
     elif first in PARTITION_ERRORS:
@@ -192,21 +190,21 @@ async def _delete_offsets(cluster: Cluster, options: Options) -> None:
         code = results[topic, index]
         status = f"Error: {exception_text(code)}" if code else "Successful"
         print(f"{topic:{width}} {'-' if index < 0 else index:<10} {status:15}")
-    _check_gone(results.values())
+    if first is not ErrorCode.GROUP_ID_NOT_FOUND:
+        _check_gone(results.values())
 
 
-class _Refused(Exception):
-    """The broker's final word on one partition."""
+async def _deletion(cluster: Cluster, group: str, partitions: list[TopicPartition]) -> ErrorCode:
+    """Delete a group's offsets, and return the broker's final error code."""
 
-    def __init__(self, code: ErrorCode) -> None:
-        self.code = code
+    async def attempt() -> ErrorCode:
+        try:
+            await delete_offsets(cluster, group, partitions)
+        except BrokerError as error:
+            # An unknown partition counts as retriable, but the user has named this one.
+            if error.code in PARTITION_ERRORS or not error.code.retriable:
+                return error.code
+            raise
+        return ErrorCode.NONE
 
-
-async def _delete_offset(cluster: Cluster, group: str, partition: TopicPartition) -> None:
-    try:
-        await delete_offsets(cluster, group, [partition])
-    except BrokerError as error:
-        # An unknown partition counts as retriable, but the user has named this one.
-        if error.code in PARTITION_ERRORS or not error.code.retriable:
-            raise _Refused(error.code) from error
-        raise
+    return await cluster.retry(attempt)

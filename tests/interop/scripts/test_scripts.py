@@ -187,6 +187,20 @@ def test_describing_or_deleting_a_group_that_does_not_exist_is_no_failure(runnin
     assert (result.status, "GroupIdNotFoundException" in result.stdout) == (0, True)
 
 
+def test_deleting_offsets_in_a_missing_topic_says_if_the_group_is_missing_too(running):
+    line = "kafka-consumer-groups --delete-offsets --topic gone --group "
+    result = run(f"{line} none", running.bootstrap)
+    assert (result.status, result.stdout.split("\n")[1]) == (
+        0,
+        "Error: The group id does not exist.",
+    )
+    running.produce("kept", [b"a"])
+    reset = "kafka-consumer-groups --reset-offsets --group kept --topic kept --to-latest --execute"
+    assert run(reset, running.bootstrap).status == 0
+    result = run(f"{line} kept", running.bootstrap)
+    assert (result.status, "group id" in result.stdout) == (1, False)
+
+
 def test_a_consumer_that_the_broker_refuses_fails(running):
     result = run("kafka-console-consumer --topic in/valid", running.bootstrap)
     assert (result.status, "terminating consumer process" in result.stderr) == (1, True)
