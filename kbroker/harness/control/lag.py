@@ -41,9 +41,13 @@ class Lag:
         return self.records + len(self.unread)
 
 
-async def partitions_of_group(cluster: Cluster, group: GroupDescription) -> list[TopicPartition]:
-    await cluster.refresh(group.all_topics)
-    topics = [cluster.topics[name] for name in group.all_topics if name in cluster.topics]
+async def partitions_of_group(
+    cluster: Cluster, group: GroupDescription, former: Iterable[str] = ()
+) -> list[TopicPartition]:
+    """Return the partitions of the group's topics, and of the `former` ones that exist."""
+    names = sorted({*group.all_topics, *former})
+    await cluster.refresh(names)
+    topics = [cluster.topics[name] for name in names if name in cluster.topics]
     return [(topic.name, each.index) for topic in topics for each in topic.partitions]
 
 

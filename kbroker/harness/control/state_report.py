@@ -30,6 +30,7 @@ from .lag import (
     total_text,
 )
 from .node import ask_all
+from .operations.subscriptions import last_subscribed
 from .record_texts import decode_fields, record_text
 
 if TYPE_CHECKING:
@@ -335,7 +336,8 @@ class State:
     async def _lag(self, group: GroupDescription) -> str:
         """Count the records that a group has yet to commit."""
         cluster, away = self._cluster, await self._away()
-        partitions = await partitions_of_group(cluster, group)
+        former = await last_subscribed(self._hub, cluster, group) if group.partitions else ()
+        partitions = await partitions_of_group(cluster, group, former)
         if not partitions:
             return "no committed offsets"
         led = [e for e in partitions if cluster.has_leader(*e) and cluster.leader(*e) not in away]

@@ -40,6 +40,7 @@ from kbroker.harness.control.targets import Filter
 from .parameters import Group, Seconds
 from .records import why_undecided
 from .requests import find_entries
+from .subscriptions import last_subscribed
 from .waits import TIMEOUT_S, Source, wait_for
 
 CLASSIC_REBALANCING = ("PreparingRebalance", "CompletingRebalance")
@@ -58,18 +59,23 @@ async def for_group(
     """Wait until a group is stable, has a number of members, or has caught up.
 
     A group is stable when each partition of its topics has an owner. With only `lag`, the group
-    need not be stable or have members.
+    need not be stable or have members. Its lag includes the topics of consumers that have left
+    without a commit there. With `kbroker wait --bootstrap`, it includes them only if the consumers
+    left during the wait, because Kafka forgets them.
     """
     needs_stable = members or (members is None and lag is None)
     counting_s = trio.current_time() + timeout - COUNTING_S
     lags: list[Lag] = []  # if they were the reason of the last check
+    former: set[str] = set()  # topics that the coordinator may have forgotten
 
     async def missing(cluster: Cluster) -> str | None:
-        nonlocal lags
+        nonlocal lags, former
         found = await _describe(cluster, group)
         if found is None:
             lags = []
             return None if members == 0 and lag is None else f"there is no group {group}"
+        if not isinstance(hub, Hub):
+            former.update(found.all_topics)
         reason = _why_other_count(found, members) or (
             await _why_unstable(hub, cluster, found) if needs_stable else None
         )
@@ -77,7 +83,12 @@ async def for_group(
             lags = []
             return reason
         enough = max(lag, COUNTED_MAX if trio.current_time() >= counting_s else COUNTED_MIN)
-        reason, lags = await _lag_beyond(cluster, found, lag, enough)
+        reason, lags = await _lag_beyond(cluster, found, former, lag, enough)
+        # The journal is long, so it is read only if it can change the result.
+        if isinstance(hub, Hub) and (reason is None or former - {*found.all_topics}):
+            former = await last_subscribed(hub, cluster, found)
+            if reason or former - {*found.all_topics}:
+                reason, lags = await _lag_beyond(cluster, found, former, lag, enough)
         return reason
 
     try:
@@ -266,7 +277,7 @@ async def _readings(hub: Hub, topics: list[str]) -> list[Reading]:
 
 
 async def _lag_beyond(
-    cluster: Cluster, group: GroupDescription, lag: int, enough: int
+    cluster: Cluster, group: GroupDescription, former: set[str], lag: int, enough: int
 ) -> tuple[str | None, list[Lag]]:
     """Return why the group is more than `lag` records behind, or None, and its lags.
 
@@ -275,7 +286,7 @@ async def _lag_beyond(
     name = group.group_id
     if not group.partitions:
         return f"{name} has neither assigned partitions nor committed offsets", []
-    partitions = await partitions_of_group(cluster, group)
+    partitions = await partitions_of_group(cluster, group, former)
     for topic, index in partitions:
         if not cluster.has_leader(topic, index):
             return f"{topic}-{index} has no leader", []

@@ -1,6 +1,7 @@
 """The waits for a stable group, and for one that is ready to read, never end early."""
 
 import threading
+from contextlib import closing
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
@@ -207,3 +208,33 @@ def test_waits_for_a_streams_group_time_out_until_its_members_reconcile_and_fetc
     assert missing(kafka.wait.reading, "g") == "kbroker in g does not fetch in-0 yet."
     ask(kafka, join_request("two", topology=stateful()))
     assert missing(kafka.wait.group, "g", members=2) == "g is Reconciling, not Stable."
+
+
+def read_only_t(kafka, clients, *subscriptions, **options):
+    """Subscribe to each list of topics in turn, commit only in `t`, and close."""
+    kafka.produce("t", [{"value": b"v", "partition": 0}])
+    kafka.produce("in", [{"value": b"v", "partition": 0}] * 2)
+    with closing(Consumer(clients.consumer_config("g", enable_auto_commit=False, **options))) as it:
+        for topics, count in subscriptions:
+            it.subscribe(topics)
+            until(lambda count=count: (it.poll(0.02), len(it.assignment()))[1] == count)
+        it.commit(offsets=[TopicPartition("t", 0, 1)], asynchronous=False)
+
+
+@pytest.mark.parametrize(
+    ("topics", "protocol"),
+    [(["t", "in"], "classic"), (["t", "in"], "consumer"), (["^(t|in)$"], "consumer")],
+)
+def test_a_topic_that_a_closed_consumer_never_committed_for_is_lag(
+    kafka, clients, topics, protocol
+):
+    read_only_t(kafka, clients, (topics, 6), group_protocol=protocol)
+    reason = missing(kafka.wait.group, "g", lag=0)
+    assert reason == "g has a lag of 2, more than 0: 2 in in-0 (no commit)."
+    kafka.wait.group("g", lag=2)
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_topic_that_a_consumer_took_out_of_its_subscription_is_no_lag(kafka, clients, protocol):
+    read_only_t(kafka, clients, (["t", "in"], 6), (["t"], 4), group_protocol=protocol)
+    kafka.wait.group("g", lag=0, timeout=0)
