@@ -123,7 +123,7 @@ class ActiveController:
             records.append(AbortTransactionRecord(reason="Controller failover"))
         min_isr = self._settings.min_insync_replicas
         if not self.image.features:
-            records += first_records(bootstrap, min_isr)
+            records += first_records(bootstrap, min_isr, self._settings.first_min_isr)
         elif lacks_bootstrap:
             records += late_records(self.image, bootstrap, min_isr)
         self.write(records)

@@ -87,12 +87,14 @@ def records_of(batches: Iterable[LogBatch]) -> list[Message]:
     ]
 
 
-def first_records(bootstrap: Iterable[Message], static_min_isr: int) -> list[Message]:
+def first_records(
+    bootstrap: Iterable[Message], static_min_isr: int, first_min_isr: int | None = None
+) -> list[Message]:
     """Return the first leader's first batch: the bootstrap, in one metadata transaction."""
     features = levels_in(bootstrap)
     records = list(bootstrap)
-    if features.get(ELIGIBLE_LEADER_REPLICAS, 0) > 0:
-        records.append(cluster_min_isr(static_min_isr))
+    if first_min_isr or features.get(ELIGIBLE_LEADER_REPLICAS, 0) > 0:
+        records.append(cluster_min_isr(first_min_isr or static_min_isr))
     return _in_transaction(records, features[METADATA_VERSION])
 
 

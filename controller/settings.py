@@ -34,6 +34,7 @@ class ControllerSettings:
     num_partitions: int = 1
     default_replication_factor: int = 1
     min_insync_replicas: int = 1
+    first_min_isr: int | None = None  # replaces it in a new cluster, whose metadata keeps it
     has_authorizer: bool = False
     mutation_burst_s: int = 11  # controller.quota.window.num times the size of a window
     delete_topic_enable: bool = True

@@ -30,7 +30,7 @@ from kbroker.local.cluster.layout import HOST, listener, with_default_listener
 from kbroker.local.data_directories import check_broker_directory
 from kbroker.local.interpreter import NODE_VARIABLE, TEMPORARY_VARIABLE, TOPICS_VARIABLE
 from kbroker.local.preparation import broker_process
-from kbroker.local.settings import broker_settings
+from kbroker.local.settings import broker_settings, safe_minimum
 from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.local.syncing import has_temporary_logs, sync_sentence
 from kbroker.local.variables.environment import cluster_id_from
@@ -243,6 +243,7 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
         later_topics=_launchers_topics(),
         reserve_bytes=RESERVE_BYTES,
         is_disposable=is_disposable,
+        first_min_isr=None if is_disposable else safe_minimum(settings),
     )
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.config import BrokerConfig, ConfigError
+from kbroker.config.checks.roles import BROKER
 from kbroker.config.files.listener_texts import without_empty_entries
 from kbroker.config.files.providers import resolve
 from kbroker.config.parsers.topic_spec import TopicSpec
@@ -104,3 +105,17 @@ def broker_settings(
         topics=specs,
         is_secure=SECURE_DIR in settings,
     )
+
+
+def safe_minimum(settings: BrokerSettings) -> int | None:
+    """Return the min.insync.replicas for a new cluster that keeps its data and names none.
+
+    With Kafka's 1, a leader that is left alone acknowledges records that only its disk has. An
+    older cluster stays as it is, since its producers may rely on writing to a single replica.
+    """
+    config, names = settings.config, settings.config.set_names
+    if "min.insync.replicas" in names or has_temporary_logs(names, settings.data_dir):
+        return None
+    quorum = config.controller_quorum_voters or config.controller_quorum_bootstrap_servers
+    is_alone = len(quorum) <= 1 and BROKER in config.process_roles
+    return None if is_alone and config.default_replication_factor == 1 else 2

@@ -277,6 +277,7 @@ class Broker:
                 is_temporary=is_temporary,
                 cluster_id=self._settings.cluster_id,
                 reserve_bytes=self._settings.reserve_bytes,
+                first_min_isr=self._settings.first_min_isr,
             )
         except DiskFull as error:
             raise StartupError(_start_sentence(error)) from error

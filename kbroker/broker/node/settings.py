@@ -23,3 +23,4 @@ class BrokerSettings:
     is_secure: bool = False  # started with --secure
     reserve_bytes: int = 0  # held back in each log directory, unless the data is temporary
     is_disposable: bool = False  # the caller deletes the configured directories at the end
+    first_min_isr: int | None = None  # the min.insync.replicas that a new cluster stores

@@ -27,7 +27,7 @@ from kbroker.cli.shared.options.secure import add_secure, print_login_hint, secu
 from kbroker.cli.shared.streams.standard_streams import OutputError
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.config.files.providers import resolve
-from kbroker.local.cluster.files import check_release_of_nodes, safe_minimum
+from kbroker.local.cluster.files import check_release_of_nodes, stored_minimum
 from kbroker.local.data_directories import check_cluster_directory
 from kbroker.local.syncing import sync_sentence
 from kbroker.local.variables.environment import cluster_id_from
@@ -78,7 +78,7 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.data is not None:
         check_cluster_directory(arguments.data)  # before our log and pid file go there
         check_release_of_nodes(arguments.data, settings)
-        settings = safe_minimum(arguments.data) | settings
+        settings = stored_minimum(arguments.data) | settings
     settings |= secure_setting(arguments)
     settings |= shape.keys(settings)
     print_login_hint(settings)

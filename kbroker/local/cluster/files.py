@@ -104,20 +104,19 @@ def write_nodes(
     return nodes
 
 
-def safe_minimum(directory: str) -> dict[str, str]:
-    """Return the default min.insync.replicas for kept data. Raises UserError.
+def stored_minimum(directory: str) -> dict[str, str]:
+    """Return min.insync.replicas=2 if the nodes' files have it. Raises UserError.
 
-    A new cluster gets 2, and keeps it. An older one stays as it is, since its producers may rely on
-    writing to a single replica.
+    Up to release 0.25.0, the metadata of a cluster without eligible leader replicas lacked it.
     """
     for meta in sorted(glob.glob(f"{glob.escape(directory)}/node[0-9]*/data/meta.properties")):
         try:
             keys = load_properties(f"{os.path.dirname(os.path.dirname(meta))}/server.properties")
         except ConfigError as error:
             raise UserError(str(error)) from error
-        if not _SAFE_MINIMUM.items() <= keys.items():
-            return {}
-    return dict(_SAFE_MINIMUM)
+        if _SAFE_MINIMUM.items() <= keys.items():
+            return dict(_SAFE_MINIMUM)
+    return {}
 
 
 def check_release_of_nodes(directory: str, settings: Mapping[str, str]) -> None:

@@ -86,6 +86,7 @@ class Node(BrokerProcess):
             "controller.listener.names": "CONTROLLER",
             "log.dirs": self.data,
             "offsets.topic.replication.factor": 1,
+            "min.insync.replicas": 1,  # Kafka's default, whichever node leads the quorum first
             "group.initial.rebalance.delay.ms": 0,
             **(settings or {}),
         }

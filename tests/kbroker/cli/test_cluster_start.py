@@ -15,7 +15,6 @@ import pytest
 
 from kbroker import testing
 from kbroker.compat.kit.waiting import TIMEOUT_S, comes_to
-from kbroker.config.files.properties import load_properties
 from kbroker.system.processes import SIGKILL, send_signal
 from tests.kbroker.testing.inner import wait_until_ended
 from tests.kbroker.testing.views import LAGGING_RELEASE, views
@@ -280,16 +279,13 @@ def test_a_fixture_does_not_sync_and_keeps_kafkas_minimum(fixture):
 
 
 @pytest.mark.slow
-def test_a_new_kept_cluster_syncs_and_needs_two_replicas_also_after_a_restart(launch, folder):
+def test_a_new_kept_cluster_syncs_and_needs_two_replicas_also_after_a_restart(launch):
     for _ in range(2):
         launcher = launch("--topic=t")
         launcher.wait_told("syncing acks=all writes")
         configs = launcher.ask("configs", "describe", "--all", "--topic=t")
         assert {each["name"]: each["value"] for each in configs}["min.insync.replicas"] == "2"
         assert launcher.end()[0] == 0
-        assert (
-            load_properties(str(folder / "node1/server.properties"))["min.insync.replicas"] == "2"
-        )
 
 
 _NOTING_SYNCS = """

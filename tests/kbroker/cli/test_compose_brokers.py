@@ -1,9 +1,10 @@
 """Brokers that are started with the environments of compose files."""
 
+import json
 import os
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 
 import pytest
 from confluent_kafka.admin import AdminClient
@@ -81,3 +82,49 @@ def test_an_authorizer_that_would_block_the_quorum_ends_the_start():
             timeout=TIMEOUT_S,
         )
     assert (done.returncode, "User:ANONYMOUS is not in super.users" in done.stderr) == (1, True)
+
+
+@contextmanager
+def three_kept_nodes(folder, *options):
+    """Yield a function that runs a command against the nodes, and returns its output."""
+    with FreePorts(3) as free, ExitStack() as stack, ThreadPoolExecutor() as threads:
+        voters = ",".join(f"{i}@127.0.0.1:{p.controllers}" for i, p in enumerate(free.ports, 1))
+
+        def start(node_id):
+            port, controller_port = free.ports[node_id - 1][:2]
+            node = started(
+                *("serve", *options),
+                KAFKA_NODE_ID=str(node_id),
+                KAFKA_LISTENERS=f"PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}",
+                KAFKA_LOG_DIRS=str(folder / str(node_id)),
+                KAFKA_CONTROLLER_QUORUM_VOTERS=voters,
+            )
+            return stack.enter_context(node)
+
+        first, *_ = threads.map(start, (1, 2, 3))
+
+        def run(line):
+            words = [*KBROKER, *line.split(), f"--bootstrap={first['KAFKA_BOOTSTRAP_SERVERS']}"]
+            options = {"input": "a\n", "text": True, "timeout": TIMEOUT_S}
+            return subprocess.check_output(words, **options)
+
+        yield run
+
+
+def minimum_of(run):
+    described = json.loads(run("configs describe --all --broker=1 --json"))
+    return next(each["value"] for each in described if each["name"] == "min.insync.replicas")
+
+
+def test_a_new_kept_cluster_needs_two_replicas_and_a_topic_with_one_still_works(tmp_path):
+    with three_kept_nodes(tmp_path) as run:
+        assert minimum_of(run) == "2"
+        run("produce single")
+        assert run("consume single --from-beginning --max=1") == "a\n"
+        assert json.loads(run("cluster status --json"))["under_min_isr"] == 0
+
+
+def test_a_cluster_that_began_with_a_minimum_of_one_keeps_it(tmp_path):
+    for options in (["--set=min.insync.replicas=1"], []):
+        with three_kept_nodes(tmp_path, "--as=3.9", *options) as run:
+            assert minimum_of(run) == "1"

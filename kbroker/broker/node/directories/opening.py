@@ -93,14 +93,15 @@ def open_node(
     is_temporary: bool,
     cluster_id: str | None = None,
     reserve_bytes: int = 0,
+    first_min_isr: int | None = None,
 ) -> Node:
     """Open a node's log directories, metadata log and controller.
 
     `connect` reaches controllers, and `connect_plain` any port, without TLS or a login. `endpoints`
-    are this controller's addresses. `cluster_id` applies only to a new metadata log. A failed log
-    directory is skipped, unless it holds the metadata log or is the only one. Raises StorageError
-    or ValueError with a message for the user, leaving the data intact, if the node cannot be
-    opened.
+    are this controller's addresses. `cluster_id` and `first_min_isr` apply only to a new metadata
+    log. A failed log directory is skipped, unless it holds the metadata log or is the only one.
+    Raises StorageError or ValueError with a message for the user, leaving the data intact, if the
+    node cannot be opened.
     """
     if WHY_NOT_COMPILED:
         log.info("records are validated in Python, which is slower: %s", WHY_NOT_COMPILED)
@@ -135,6 +136,7 @@ def open_node(
             rng=rng,
             clock=clock,
             new_cluster_id=cluster_id,
+            first_min_isr=first_min_isr,
         )
         controller, cluster_id, peers = opened_controller
         if any(each.meta is None for each in directories):
@@ -343,6 +345,7 @@ def _open_controller(
     rng: random.Random,
     clock: Clock,
     new_cluster_id: str | None,
+    first_min_isr: int | None,
 ) -> tuple[Controller, str, Peers | None]:
     """Open the metadata log in `quorum`, formatting the directory if needed.
 
@@ -422,6 +425,7 @@ def _open_controller(
             num_partitions=config.num_partitions,
             default_replication_factor=config.default_replication_factor,
             min_insync_replicas=config.min_insync_replicas,
+            first_min_isr=first_min_isr,
             has_authorizer=bool(config.authorizer_class_name),
             mutation_burst_s=config.controller_quota_window_num
             * config.controller_quota_window_size_seconds,
