@@ -137,7 +137,7 @@ def drill(
             settings=keys,
             seed=planted,
             port=port,
-            beside=partial(_registry, keys.get(SECURE_DIR)) if registry else None,
+            beside=partial(_registry, keys) if registry else None,
             encode_seed=encode,
             templates=texts,
             on_long_work=on_progress,
@@ -191,9 +191,12 @@ def _check_list(keyword: str, value: object) -> None:
 
 @asynccontextmanager
 async def _registry(
-    secure_dir: str | None, hub: Hub, variables: dict[str, str]
+    keys: dict[str, str], hub: Hub, variables: dict[str, str]
 ) -> AsyncIterator[None]:
+    from kbroker.local.secure.registry import restricts_clients
     from kbroker.testing.serving import start_registry
 
-    variables[REGISTRY_URL_VARIABLE] = await start_registry(hub, secure_dir)
+    variables[REGISTRY_URL_VARIABLE] = await start_registry(
+        hub, keys.get(SECURE_DIR), restricts_clients(keys)
+    )
     yield

@@ -49,7 +49,7 @@ def run_hub(port: HubPort, wait_for_end: Callable[[], object]) -> None:
         trio.run(run)
 
 
-async def start_registry(hub: Hub, secure_dir: str | None = None) -> str:
+async def start_registry(hub: Hub, secure_dir: str | None, is_restricted: bool) -> str:
     """Serve a schema registry on a free port for as long as the hub runs, and return its URL."""
     from kbroker.services.registry.service import RegistryService
     from kbroker.services.web.server import WebServer
@@ -61,6 +61,8 @@ async def start_registry(hub: Hub, secure_dir: str | None = None) -> str:
             from kbroker.local.secure.directory import broker_key_in
 
             url = registry.secure(url, broker_key_in(secure_dir))
+        elif is_restricted:
+            url = registry.restrict(url)
         await hub.nursery.start(server.serve, registry.attach(hub, server.hosts))
     return url
 

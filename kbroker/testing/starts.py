@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.local.cluster.layout import dialled_host
 from kbroker.local.secure import SECURE_DIR
+from kbroker.local.secure.registry import restricts_clients
 
 from .failures import warning_of_failures
 from .kafka import Kafka, starting
@@ -72,7 +73,7 @@ class BrokerStart:
             remote = stack.enter_context(closing(Remote(hub)))
             kafka = Kafka(host, port, remote, self._keys.get(SECURE_DIR))
             if plan.registry:  # first, because the seed may have schemas
-                _start_registry(remote, kafka)
+                _start_registry(remote, plan, kafka)
             if plan.seed is not None:
                 _plant(remote, plan)
             with (
@@ -117,7 +118,7 @@ class ClusterStart:
         cluster = self._cluster
         with cluster._ending as ending:
             if plan.registry:
-                _start_registry(cluster.remote, cluster, *cluster.nodes)
+                _start_registry(cluster.remote, plan, cluster, *cluster.nodes)
             _plant(cluster.remote, plan)
             ending.enter_context(warning_of_failures(cluster.remote))
             with (
@@ -155,8 +156,12 @@ def _plant(remote: Remote, plan: Plan) -> None:
         remote.call("plant", {"topics": list(map(str.__str__, plan.topics)), "seed": plan.seed})
 
 
-def _start_registry(remote: Remote, *owners: Kafka | KafkaCluster) -> None:
-    arguments = {"service": "registry", "secure_dir": owners[0].secure_dir}
+def _start_registry(remote: Remote, plan: Plan, *owners: Kafka | KafkaCluster) -> None:
+    arguments = {
+        "service": "registry",
+        "secure_dir": owners[0].secure_dir,
+        "is_restricted": restricts_clients(plan.settings),
+    }
     with starting():
         url = remote.call("start_service", arguments)["url"]
     for each in owners:

@@ -81,7 +81,9 @@ async def asking(port, credentials=None):
 
 def registry(url, content=None):
     body = None if content is None else json.dumps(content).encode()
-    request = Request(url, body, {"Content-Type": "application/json"})
+    login, _, address = url.removeprefix("http://").rpartition("@")
+    request = Request(f"http://{address}", body, {"Content-Type": "application/json"})
+    request.add_header("Authorization", f"Basic {b64encode(login.encode()).decode()}")
     with build_opener(ProxyHandler({})).open(request, timeout=120) as response:
         return json.load(response)
 

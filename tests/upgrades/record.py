@@ -29,6 +29,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
+from kbroker.local.secure.registry import LOGIN_VARIABLE
 from kbroker.services.registry import REGISTRY_URL_VARIABLE
 
 from . import later_state, more_state, seeded, three_nodes
@@ -152,11 +153,15 @@ def record(program, output, commit, release=None):
     words += [f"--set={key}={value}" for key, value in settings.items()]
     with subprocess.Popen([program, *words], stdout=subprocess.PIPE, text=True) as broker:
         try:
-            if has_more:
-                url = broker.stdout.readline().strip().removeprefix(f"{REGISTRY_URL_VARIABLE}=")
-            bootstrap = broker.stdout.readline().split()[-1].split(",")[0]
+            told = {}
+            while "=" in (line := broker.stdout.readline().strip()):
+                told.update([line.split("=", 1)])
+            bootstrap = line.split()[-1].split(",")[0]
             fill(bootstrap, commit)
             if has_more:
+                url = told[REGISTRY_URL_VARIABLE].replace(
+                    "//", f"//{told.get(LOGIN_VARIABLE, '')}@"
+                )
                 record_more(commit, release, ports, url, output)
             Path(output, "seen.json").write_text(json.dumps(observe(bootstrap)), "utf-8")
             time.sleep(2)  # for the checkpoints

@@ -202,7 +202,9 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
         case "start_service":
             try:
                 start = hub.services[arguments["service"]]
-                return {"url": await start(hub, arguments.get("secure_dir"))}
+                return {
+                    "url": await start(hub, arguments["secure_dir"], arguments["is_restricted"])
+                }
             except UserError as error:
                 raise ControlError(str(error)) from error
         case "clients_finished":

@@ -6,17 +6,16 @@ import os
 from base64 import b64encode
 
 from kbroker.common.inputs import UserError
-from kbroker.local.secure.registry import LOGIN_VARIABLE, USER_INFO_KEY
+from kbroker.local.secure.registry import LOGIN_VARIABLE, NO_LOGIN, USER_INFO_KEY, chosen_login
 
 
 def configured_login() -> bytes | None:
     """Return the login in the environment, if there is one. Raises UserError if it is invalid."""
-    text = os.environ.get(LOGIN_VARIABLE, "").rstrip("\r\n")  # a YAML block ends in a newline
-    if not text:
+    if (text := chosen_login()) in ("", NO_LOGIN):
         return None
     user, _, password = text.partition(":")
     if not (user and password):
-        raise UserError(f"{LOGIN_VARIABLE} must be USER:PASSWORD.")
+        raise UserError(f"{LOGIN_VARIABLE} must be USER:PASSWORD, or {NO_LOGIN} for no login.")
     return os.fsencode(text)
 
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import secrets
 from typing import TYPE_CHECKING
 
-from kbroker.local.secure.registry import generated_login
+from kbroker.local.secure.registry import chosen_login, generated_login
 
 from .api.app import registry_app
 from .attached import AttachedRegistry
@@ -27,7 +28,14 @@ class RegistryService:
 
     def secure(self, url: str, broker_key: str) -> str:
         """Take the generated login unless there is one, and return `url` with what was taken."""
-        if self.login is not None or (login := generated_login(broker_key)) is None:
+        return self._take(url, generated_login(broker_key))
+
+    def restrict(self, url: str) -> str:
+        """Do the same with a random login, for a broker with the user's own logins or ACLs."""
+        return self._take(url, None if chosen_login() else f"registry:{secrets.token_hex(16)}")
+
+    def _take(self, url: str, login: str | None) -> str:
+        if self.login is not None or login is None:
             return url
         self.login = login.encode()
         return url.replace("//", f"//{login}@", 1)

@@ -19,7 +19,7 @@ IS_CUT = (
 
 @pytest.fixture(scope="module")
 def served():
-    with started("serve", *DATA_OPTIONS) as found:
+    with started("serve", *DATA_OPTIONS, KBROKER_REGISTRY_LOGIN="none") as found:
         yield found
 
 

@@ -19,7 +19,8 @@ MARKS = "each => getComputedStyle(each, '::before').content"
 
 @pytest.fixture(scope="module")
 def served():
-    with started("serve", *DATA_OPTIONS, "--topic=zips", "--topic=twice") as found:
+    words = ("serve", *DATA_OPTIONS, "--topic=zips", "--topic=twice")
+    with started(*words, KBROKER_REGISTRY_LOGIN="none") as found:
         yield found
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import logging
+import os
 import sys
 from contextlib import ExitStack, asynccontextmanager, closing
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import trio
 
 from kbroker.cli.shared.options.http_options import TOKEN_VARIABLE, URL_VARIABLE, listen_address
-from kbroker.config.files.listener_texts import protocols_in_use
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.failure_report import report_lines
 from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
@@ -136,25 +135,23 @@ class Hosted:
         self, stack: ExitStack, keys: Mapping[str, str], secure_key: SecureKey | None
     ) -> Services:
         require_registry("--registry")
-        from kbroker.local.secure.registry import LOGIN_VARIABLE
+        from kbroker.local.secure.registry import LOGIN_VARIABLE, restricts_clients
         from kbroker.services.registry.decoding import Decoder
         from kbroker.services.registry.service import RegistryService
 
         def create_app(hub: Hub) -> ASGIApp:
-            url = server.url if secure_key is None else registry.secure(server.url, secure_key())
+            url = server.url
+            if secure_key is not None:
+                url = registry.secure(url, secure_key())
+            elif restricts_clients(keys) and (url := registry.restrict(url)) != server.url:
+                # No file has this login, so it is printed like a random token.
+                self._environment[LOGIN_VARIABLE] = os.fsdecode(registry.login or b"")
             self._environment[REGISTRY_URL_VARIABLE] = url
             self._registry = Decoder(server.url, registry.login).request
             return registry.attach(hub, server.hosts)
 
         registry = RegistryService(self._registry_login)
         server = self._bind(stack, "registry")
-        is_open = registry.login is None and secure_key is None and not server.hosts.is_local
-        if is_open and _restricts_clients(keys):
-            logging.getLogger("kbroker").warning(
-                "the broker requires logins or ACLs, but anyone who reaches the registry at %s can "
-                "read, change and delete its schemas. Set %s to USER:PASSWORD",
-                *(server.url, LOGIN_VARIABLE),
-            )
         return [(server, create_app)]
 
     def _bind_console(self, stack: ExitStack) -> Services:
@@ -295,18 +292,6 @@ def _secure_key(keys: Mapping[str, str]) -> SecureKey | None:
     from kbroker.local.secure.directory import broker_key_in
 
     return lambda: broker_key_in(keys[SECURE_DIR])
-
-
-def _restricts_clients(keys: Mapping[str, str]) -> bool:
-    """Return True if the keys ask for ACLs, a SASL login or a client's certificate."""
-    wants_certificate = any(
-        key.endswith("ssl.client.auth") and text.strip().lower() == "required"
-        for key, text in keys.items()
-    )
-    return bool(keys.get("authorizer.class.name", "").strip()) or any(
-        protocol.startswith("SASL_") or (protocol == "SSL" and wants_certificate)
-        for protocol in protocols_in_use(keys).values()
-    )
 
 
 @asynccontextmanager

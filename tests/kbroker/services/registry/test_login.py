@@ -17,6 +17,11 @@ from tests.kbroker.services.registry.clients import Http
 from tests.kbroker.services.web.serving import KBROKER, fetch, started
 
 USER_INFO = "basic.auth.user.info"
+ACLS = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS",
+}
+WITH_ACLS = [f"--set={key}={text}" for key, text in ACLS.items()]
 
 
 def parts_of(url):
@@ -48,10 +53,10 @@ def test_the_users_own_login_replaces_the_generated_one(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("nodes", [(), ("--nodes=1",)])
-def test_the_command_of_a_secure_run_gets_a_url_with_the_login(nodes):
+@pytest.mark.parametrize("options", [["--secure"], ["--secure", "--nodes=1"], WITH_ACLS])
+def test_the_command_of_a_secure_run_gets_a_url_with_the_login(options):
     script = "import os; print(os.environ['SCHEMA_REGISTRY_URL'], flush=True); input()"
-    words = "run", "--secure", *nodes, "--registry=0", "--", sys.executable, "-c", script
+    words = "run", *options, "--registry=0", "--", sys.executable, "-c", script
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
     with subprocess.Popen([*KBROKER, *words], **pipes) as process:
         url = process.stdout.readline().strip()
@@ -78,3 +83,29 @@ def test_a_secure_server_prints_no_login_and_its_commands_and_console_know_it(co
         assert run([*KBROKER, "produce", "t", *words], input="22\n").returncode == 0
         done = run([*KBROKER, "consume", "t", "--from-beginning", "--until-end", *words])
         assert done.stdout == "21\n22\n"
+
+
+@pytest.mark.parametrize("start", [broker, partial(cluster, 1)])
+def test_the_registry_of_a_fixture_with_its_own_acls_needs_the_login_in_its_url(start):
+    with start(settings=ACLS, registry=True) as kafka:
+        bare, login = parts_of(kafka.registry_url)
+        assert Http(bare)("GET /subjects") == Http(bare)("DELETE /subjects/s") == 401
+        assert Decoder(kafka.registry_url).request("GET", "/subjects") == (200, [])
+        assert kafka.client_settings("java")[USER_INFO] == login
+
+
+@pytest.mark.parametrize("options", [{"settings": ACLS}, {"secure": True}])
+def test_a_user_can_ask_for_an_open_registry(monkeypatch, options):
+    monkeypatch.setenv("KBROKER_REGISTRY_LOGIN", "none")
+    with broker(registry=True, **options) as kafka:
+        assert parts_of(kafka.registry_url) == (kafka.registry_url, "")
+        assert Decoder(kafka.registry_url).request("GET", "/subjects") == (200, [])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", [("serve",), ("cluster", "start", "--nodes=1")])
+def test_a_server_with_its_own_acls_prints_the_random_login_of_its_registry(command):
+    with started(*command, "--port=0", "--registry=0", *WITH_ACLS) as found:
+        url, login = found["SCHEMA_REGISTRY_URL"], found["KBROKER_REGISTRY_LOGIN"]
+        assert Http(url)("GET /subjects") == 401
+        assert Decoder(url, login.encode()).request("GET", "/subjects") == (200, [])

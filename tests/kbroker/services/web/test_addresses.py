@@ -5,7 +5,6 @@ import json
 import os
 import socket
 import subprocess
-import sys
 from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
@@ -18,11 +17,11 @@ from starlette.applications import Starlette
 from starlette.responses import Response
 
 from kbroker.cli import serve
-from kbroker.cli.shared.hosting.hosted import _restricts_clients
 from kbroker.cli.shared.options.http_options import with_service_variables
 from kbroker.common.inputs import UserError
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.local.cluster.layout import FreePorts
+from kbroker.local.secure.registry import restricts_clients
 from kbroker.services.registry.decoding import Decoder, Unreachable
 from kbroker.services.registry.login import configured_login
 from kbroker.services.web.guards import Guarded
@@ -109,7 +108,7 @@ def test_a_server_is_on_loopback_by_default_and_has_a_usable_url(host, is_local)
 @pytest.mark.parametrize("text", ["secret", ":secret", "user:"])
 def test_a_login_needs_a_user_and_a_password(monkeypatch, text):
     monkeypatch.setenv("KBROKER_REGISTRY_LOGIN", text)
-    with pytest.raises(UserError, match=r"must be USER:PASSWORD\.$"):
+    with pytest.raises(UserError, match=r"must be USER:PASSWORD, or none for no login\.$"):
         configured_login()
 
 
@@ -235,39 +234,6 @@ def run(*words, program=KBROKER, **variables):
     )
 
 
-# Takes loopback for another interface, so that these tests expose no registry without a login.
-ELSEWHERE = (
-    *(sys.executable, "-c"),
-    "import runpy, kbroker.services.web.server as server; server.is_loopback = lambda _: False; "
-    "runpy.run_module('kbroker', run_name='__main__')",
-)
-
-
-ACLS = (
-    "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-    "--set=super.users=User:ANONYMOUS",
-)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("words", "login", "warns"),
-    [
-        (("run", *ACLS), "", True),
-        (("run", *ACLS, "--nodes=1"), "", True),
-        (("drill", *ACLS, "--only=baseline"), "", True),
-        (("run", *ACLS), LOGIN, False),
-        (("run", "--secure"), "", False),
-        (("run",), "", False),
-    ],
-)
-def test_an_open_registry_beside_a_broker_with_acls_gets_a_warning(words, login, warns):
-    done = run(
-        *words, "--registry=0", "--", "true", program=ELSEWHERE, KBROKER_REGISTRY_LOGIN=login
-    )
-    assert (done.returncode, "anyone who reaches the registry" in done.stderr) == (0, warns)
-
-
 @pytest.mark.parametrize(
     ("keys", "restricts"),
     [
@@ -276,8 +242,8 @@ def test_an_open_registry_beside_a_broker_with_acls_gets_a_warning(words, login,
         ({"listeners": "SSL://:1"}, False),
     ],
 )
-def test_logins_and_client_certificates_count_for_that_warning_too(keys, restricts):
-    assert _restricts_clients(keys) is restricts
+def test_logins_and_client_certificates_give_the_registry_a_login_too(keys, restricts):
+    assert restricts_clients(keys) is restricts
 
 
 @pytest.mark.slow
