@@ -338,7 +338,7 @@ def test_a_skip_is_named_after_the_consumer_has_left_without_a_commit(kafka, com
     with closing(Consumer(keys)) as consumer:
         consumer.subscribe(["other"])
         waiting.until(lambda: consumer.poll(0.01) or kafka.requests(api="Fetch"))
-    lag = "lag 0" if commits_elsewhere else "no committed offsets"
+    lag = "lag 1: 1 in other-0 (no commit)" if commits_elsewhere else "no committed offsets"
     skip = "it skipped 1 record by starting at the latest offset"
     assert line(kafka, "Group g").endswith(f", {lag}; {skip}")
 

@@ -1,5 +1,7 @@
 """The waits for a stable group, and for one that is ready to read, never end early."""
 
+import subprocess
+import sys
 import threading
 from contextlib import closing
 
@@ -238,3 +240,24 @@ def test_a_topic_that_a_closed_consumer_never_committed_for_is_lag(
 def test_a_topic_that_a_consumer_took_out_of_its_subscription_is_no_lag(kafka, clients, protocol):
     read_only_t(kafka, clients, (["t", "in"], 6), (["t"], 4), group_protocol=protocol)
     kafka.wait.group("g", lag=0, timeout=0)
+
+
+@pytest.mark.slow
+def test_the_wait_command_keeps_the_topics_of_a_consumer_that_leaves_meanwhile(kafka, clients):
+    def wait_for_two_checks():
+        before = len(kafka.requests(api="ListGroups"))
+        until(lambda: len(kafka.requests(api="ListGroups")) > before + 2 or waiting.poll() == 0)
+
+    kafka.produce("in", [{"value": b"v", "partition": 0}])
+    consumer = Consumer(clients.consumer_config("g", enable_auto_commit=False))
+    consumer.subscribe(["t", "in"])
+    until(lambda: consumer.poll(0.02))
+    consumer.commit(offsets=[TopicPartition("t", 0, 0)], asynchronous=False)
+    words = ["wait", "group", "g", "--lag=0", f"--bootstrap={kafka.bootstrap}"]
+    with subprocess.Popen([sys.executable, "-m", "kbroker", *words]) as waiting:
+        wait_for_two_checks()
+        consumer.close()
+        wait_for_two_checks()
+        assert waiting.poll() is None
+        clients.consume("g", "in")
+        assert waiting.wait(TIMEOUT_S) == 0
