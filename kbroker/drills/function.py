@@ -193,10 +193,7 @@ def _check_list(keyword: str, value: object) -> None:
 async def _registry(
     keys: dict[str, str], hub: Hub, variables: dict[str, str]
 ) -> AsyncIterator[None]:
-    from kbroker.local.secure.registry import restricts_clients
     from kbroker.testing.serving import start_registry
 
-    variables[REGISTRY_URL_VARIABLE] = await start_registry(
-        hub, keys.get(SECURE_DIR), restricts_clients(keys)
-    )
+    variables[REGISTRY_URL_VARIABLE] = await start_registry(hub, keys)
     yield

@@ -49,19 +49,21 @@ def run_hub(port: HubPort, wait_for_end: Callable[[], object]) -> None:
         trio.run(run)
 
 
-async def start_registry(hub: Hub, secure_dir: str | None, is_restricted: bool) -> str:
+async def start_registry(hub: Hub, keys: dict[str, str]) -> str:
     """Serve a schema registry on a free port for as long as the hub runs, and return its URL."""
+    from kbroker.local.secure import SECURE_DIR
+    from kbroker.local.secure.registry import restricts_clients
     from kbroker.services.registry.service import RegistryService
     from kbroker.services.web.server import WebServer
 
     registry = RegistryService()
     with closing(WebServer("", 0)) as server:
         url = server.url
-        if secure_dir is not None:
+        if SECURE_DIR in keys:
             from kbroker.local.secure.directory import broker_key_in
 
-            url = registry.secure(url, broker_key_in(secure_dir))
-        elif is_restricted:
+            url = registry.secure(url, broker_key_in(keys[SECURE_DIR]))
+        elif restricts_clients(keys):
             url = registry.restrict(url)
         await hub.nursery.start(server.serve, registry.attach(hub, server.hosts))
     return url

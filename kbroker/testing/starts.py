@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.local.cluster.layout import dialled_host
 from kbroker.local.secure import SECURE_DIR
-from kbroker.local.secure.registry import restricts_clients
 
 from .failures import warning_of_failures
 from .kafka import Kafka, starting
@@ -157,11 +156,9 @@ def _plant(remote: Remote, plan: Plan) -> None:
 
 
 def _start_registry(remote: Remote, plan: Plan, *owners: Kafka | KafkaCluster) -> None:
-    arguments = {
-        "service": "registry",
-        "secure_dir": owners[0].secure_dir,
-        "is_restricted": restricts_clients(plan.settings),
-    }
+    secure_dir = owners[0].secure_dir
+    keys = plan.settings | ({} if secure_dir is None else {SECURE_DIR: secure_dir})
+    arguments = {"service": "registry", "keys": keys}
     with starting():
         url = remote.call("start_service", arguments)["url"]
     for each in owners:

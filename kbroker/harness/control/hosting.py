@@ -202,9 +202,7 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
         case "start_service":
             try:
                 start = hub.services[arguments["service"]]
-                return {
-                    "url": await start(hub, arguments["secure_dir"], arguments["is_restricted"])
-                }
+                return {"url": await start(hub, arguments["keys"])}
             except UserError as error:
                 raise ControlError(str(error)) from error
         case "clients_finished":

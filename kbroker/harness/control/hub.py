@@ -89,7 +89,7 @@ class Hub:
         self.nodes: dict[int, Node] = {}
         # What `kbroker.testing` can start beside the hub, by name. Each takes the directory of a
         # secure broker, and returns its URL.
-        self.services: dict[str, Callable[[Hub, str | None, bool], Awaitable[str]]] = {}
+        self.services: dict[str, Callable[[Hub, dict[str, str]], Awaitable[str]]] = {}
         self.registry: Registry | None = None
         self.modes = Modes()
         self.checking: Checks | None = None

@@ -39,7 +39,7 @@ def seed(tmp_path):
 
 async def test_results_with_schemas_have_the_fields_of_their_json(seed):
     async with open_sandbox(options(), seed=read_seed(seed, encode_seed)) as sandbox:
-        await start_registry(sandbox.hub, None, is_restricted=False)
+        await start_registry(sandbox.hub, {})
         ledger = Ledger(None)
         page = ledger.open_page(Page(Copy(0, [])))
         watch = Watch(

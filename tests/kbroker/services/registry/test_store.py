@@ -154,8 +154,7 @@ def test_the_registry_serves_reads_but_fails_writes_while_the_broker_is_down(api
 
 def test_a_second_registry_fences_the_first(api, shared):
     api.register("a", record("A"))
-    arguments = {"service": "registry", "secure_dir": None, "is_restricted": False}
-    second = Http(shared._remote.call("start_service", arguments)["url"])
+    second = Http(shared._remote.call("start_service", {"service": "registry", "keys": {}})["url"])
     assert second.register("b", record("B")) == 2
     assert api.register("c", record("C")) == 50001
     assert "Another registry" in api.message
