@@ -14,6 +14,7 @@ from kbroker.cli.shared.streams.progress import Meter, meter
 from kbroker.cli.shared.times import TIME_FORMS, parse_time_ms
 from kbroker.client.errors import BrokerError, ClientError, is_retriable
 from kbroker.client.group_member import PARTITIONS_EVERY_S, joined
+from kbroker.client.records.ranges import wait_for_transactions
 from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.common.inputs import UserError
 from kbroker.common.text import count_text
@@ -40,12 +41,13 @@ so that a record cannot control the terminal. In a pipe, the bytes are unchanged
 docs/registry.md for --decode.
 
 --until and --until-end use the offsets that the topic had when the command started. They read from
-the beginning, unless a start or a group is given. Without an end, the command also reads partitions
-that are added later. It then waits for partitions that have no leader, and says so on standard
-error.
+the beginning, unless a start or a group is given. If an open transaction holds back some of these
+records for 5 seconds, the command says how many, and fails. Without an end, it also reads
+partitions that are added later. It then waits for partitions that have no leader, and says so on
+standard error.
 
 In the JSON, bytes are a string if they are UTF-8, and otherwise `{"base64": "..."}`. A missing key
-or value is null. `kbroker produce --json` reads such lines, so the last example copies a topic.
+or value is null. `kbroker produce --json` reads such lines, and `topics copy` copies a topic.
 
 JSON, on one line for each record:
   {"topic": "orders", "partition": 0, "offset": 5, "timestamp": 1700000000000,
@@ -56,7 +58,6 @@ examples:
   kbroker consume orders --since 1h --until 10m --verbose
   kbroker consume orders --offset -5 --partition 0 --max 5
   kbroker consume orders --group readers --json
-  kbroker consume orders --until-end --json | kbroker produce copy --json
 """
 
 
@@ -159,6 +160,8 @@ class Consume:
         self._end_at: int | None = END if arguments.until_end else None
         if arguments.until is not None:
             self._end_at = parse_time_ms(arguments.until, "--until")
+        # A range includes the records that an open transaction still holds back.
+        self._lookups = self._isolation if self._end_at is None else Isolation.READ_UNCOMMITTED
         self._ends: dict[TopicPartition, int] = {}
         self._last_record_at = 0.0
         self._found_nothing = False  # in the previous read
@@ -199,7 +202,7 @@ class Consume:
                 with self._patience():
                     if self._end_at is None:
                         await self._look_for_partitions(cluster, reader, partitions)
-                    await self._show_next(reader, progress)
+                    await self._show_next(cluster, reader, progress)
 
     async def _read_as_member(self, cluster: Cluster) -> None:
         """Read the topic as a group member, and commit where it starts and what it prints."""
@@ -220,7 +223,7 @@ class Consume:
                         if not moved:
                             if self._is_over(reader):
                                 return
-                            moved = await self._show_next(reader, progress)
+                            moved = await self._show_next(cluster, reader, progress)
                         if self._commits:
                             await member.commit(moved)
                         moved.clear()
@@ -276,7 +279,9 @@ class Consume:
             print(f"{error} Waiting.", file=sys.stderr)
             self._complaint, self._complained_at = str(error), now
 
-    async def _show_next(self, reader: Reader, progress: Meter) -> dict[TopicPartition, int]:
+    async def _show_next(
+        self, cluster: Cluster, reader: Reader, progress: Meter
+    ) -> dict[TopicPartition, int]:
         """Print the next records, and return the positions that advanced."""
         before = dict(reader.positions)
         cut: dict[TopicPartition, int] = {}
@@ -301,6 +306,9 @@ class Consume:
         self._output.flush()
         self._drop_finished(reader)
         progress.update(self._output.count, self._output.count, self._output.size_bytes)
+        if not moved and self._lookups is not self._isolation:
+            await wait_for_transactions(cluster, reader.positions, self._ends)
+            self._found_nothing = False  # --timeout must not end it before the released records
         return moved
 
     async def _decoded(self, records: list[ConsumedRecord]) -> list[ConsumedRecord]:
@@ -338,11 +346,11 @@ class Consume:
     ) -> dict[TopicPartition, int]:
         if self._count_back is None:
             wanted = dict.fromkeys(partitions, self._start_at)
-            return await offsets_for(cluster, wanted, self._isolation)
+            return await offsets_for(cluster, wanted, self._lookups)
         if self._count_back >= 0:
             return dict.fromkeys(partitions, self._count_back)
         starts = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
-        ends = await offsets_for(cluster, dict.fromkeys(partitions, END), self._isolation)
+        ends = await offsets_for(cluster, dict.fromkeys(partitions, END), self._lookups)
         return {p: max(ends[p] + self._count_back, starts[p]) for p in partitions}
 
     async def _look_for_ends(self, cluster: Cluster, partitions: list[TopicPartition]) -> None:
@@ -350,7 +358,7 @@ class Consume:
         if self._end_at is not None:
             new = [partition for partition in partitions if partition not in self._ends]
             wanted = dict.fromkeys(new, self._end_at)
-            self._ends |= await offsets_for(cluster, wanted, self._isolation)
+            self._ends |= await offsets_for(cluster, wanted, self._lookups)
 
     def _drop_finished(self, reader: Reader) -> None:
         for partition, end in self._ends.items():

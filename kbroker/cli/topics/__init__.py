@@ -1,6 +1,6 @@
 """`kbroker topics`: create, alter and delete topics.
 
-`list` and `describe`, `offsets` and `delete-records` are in modules of their own.
+The other actions are in modules of their own.
 """
 
 from __future__ import annotations
@@ -15,9 +15,10 @@ from kbroker.client.admin.topics import LOSSES, add_partitions, create_topic, de
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.system import streams
+from kbroker.system.tuning import import_without_collection, tuned_for_throughput
 from kbroker.wire.errors import ErrorCode
 
-from . import delete_records, describe, offsets
+from . import delete_records, describe, offsets, transfer_options
 
 if TYPE_CHECKING:
     import argparse
@@ -57,6 +58,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     delete.add_argument("--if-exists", action="store_true", help="ignore topics that do not exist")
     offsets.add_offsets(actions)
     delete_records.add_delete_records(actions)
+    transfer_options.add_transfers(actions)
     for action in actions.choices.values():
         add_bootstrap(action)
     for name in ("list", "describe", "offsets"):
@@ -115,6 +117,9 @@ def run(arguments: argparse.Namespace) -> int:
             offsets.run(arguments)
         case "delete-records":
             delete_records.run(arguments)
+        case "export" | "load" | "copy":  # the other actions need none of their imports
+            with tuned_for_throughput():
+                import_without_collection(f"{__name__}.{arguments.action}").run(arguments)
     return 0
 
 

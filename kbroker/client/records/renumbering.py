@@ -43,8 +43,13 @@ class Renumbering:
         name, content = header
         if not content or name not in self._parts:
             return header
-        old = content[: GUID_BYTES if content[0] else ID_BYTES]
+        old = id_prefix(content)
         return name, self._prefixes[self._parts[name]].get(old, old) + content[len(old) :]
+
+
+def id_prefix(framed: bytes) -> bytes:
+    """Return the bytes of the id or the GUID that a key, a value or a header begins with."""
+    return framed[: GUID_BYTES if framed[0] else ID_BYTES]
 
 
 def _prefix(schema_id: int | str) -> bytes:

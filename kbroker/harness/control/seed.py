@@ -29,9 +29,10 @@ from kbroker.client.record_json.forms import (
     RECORD_FIELDS,
     GivenRecord,
     SchemaContext,
+    given_record,
     is_exported,
     likely_schema_id,
-    plain_runs,
+    plain_tuples,
 )
 from kbroker.client.record_json.input import JsonInput
 from kbroker.client.record_json.notes import Notes
@@ -55,6 +56,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import Cluster
     from kbroker.client.record_json.input import Chunk
+    from kbroker.storage.record.scanner import New
 
     from .messages import Fields
     from .seed_registrations import SchemaLine, SchemaUses
@@ -158,16 +160,21 @@ class SeedReader:
     def entries(self, run: Run) -> list[Entry]:
         """Parse a run. Parts with a schema are left unencoded."""
         found: list[Entry] = []
+        for each in self.parsed(run):
+            found += map(given_record, each) if isinstance(each, list) else [each]
+        return found
+
+    def parsed(self, run: Run) -> Iterator[list[New] | Entry]:
+        """Yield plain records in lists of tuples, which cost less, and each other entry."""
         context, objects = self.context(run.topic), run.chunk.values[run.start : run.stop]
-        for each in plain_runs(objects, context):
+        for each in plain_tuples(objects, context):
             if isinstance(each, list):
-                found += each
+                yield each
                 continue
             fields, index = objects[each], run.start + each
             assert isinstance(fields, dict)
             own = context._replace(position=run.position + index)
-            found.append(self._entry(fields, run.chunk.where(index), own))
-        return found
+            yield self._entry(fields, run.chunk.where(index), own)
 
     def add_line(self, fields: object, where: str, path: str, position: int) -> str | None:
         """Keep what a line says. If it is an entry, return its topic instead."""

@@ -159,7 +159,10 @@ class Decoder:
     """Decodes and encodes with the schemas of the registry at a URL."""
 
     def __init__(self, url: str, login: bytes | None = None) -> None:
-        """Use the login in `url`, or else `login`, or else the configured one. Raises UserError."""
+        """Use the login in `url`, or `login`, or if that is None the configured one.
+
+        Raises UserError.
+        """
         wrong = UserError("The registry's URL must be http[s]://[USER:PASSWORD@]HOST[:PORT].")
         try:
             parts = urlsplit(url)
@@ -172,7 +175,7 @@ class Decoder:
             raise wrong
         given, _, address = parts.netloc.rpartition("@")
         self._url = parts._replace(netloc=address)  # messages show it
-        login = unquote_to_bytes(given) or login or configured_login()
+        login = unquote_to_bytes(given) or (configured_login() if login is None else login)
         self._headers = {"Authorization": f"Basic {basic_credentials(login)}"} if login else {}
         # Each with the time of its last use. At most as many as threads have asked at once.
         self._idle: list[tuple[HTTPConnection, float]] = []

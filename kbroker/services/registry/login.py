@@ -21,9 +21,13 @@ def configured_login() -> bytes | None:
 
 def client_login(command_config: str | None) -> bytes | None:
     """Return the login in the environment, or else that in a client's file. Raises UserError."""
-    if (login := configured_login()) is not None or command_config is None:
-        return login
-    if not os.path.isfile(command_config):  # a pipe can be read only once, for the brokers
+    return configured_login() or login_in(command_config)
+
+
+def login_in(command_config: str | None) -> bytes | None:
+    """Return the login in a client's file. Raises UserError."""
+    # A pipe can be read only once, for the brokers.
+    if command_config is None or not os.path.isfile(command_config):
         return None
     from kbroker.client.command_config import read_client_properties
 

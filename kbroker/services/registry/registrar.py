@@ -128,6 +128,10 @@ class Registrar(ABC):
             self._found[last.line.position] = self._schema_of(last)
         return self._found[last.line.position]
 
+    def _numbers(self, subject: str) -> list[int]:
+        """List the versions that the seed has given a subject, without deleted ones."""
+        return sorted({e.number for e in self.lines.get(subject, ()) if not e.line.is_deleted})
+
     def _renamed(self, subject: str) -> str:
         """Return the registry's name for a subject of the seed."""
         return subject

@@ -174,11 +174,7 @@ class _StateRegistrar(Registrar):
         self._call(deletion.delete_version, {"subject": subject, "version": str(number)}, {})
 
     def _catalogue(self) -> Catalogue:
-        numbers = {
-            name: sorted({each.number for each in lines if not each.line.is_deleted})
-            for name, lines in self.lines.items()
-        }
-        return catalogue_of(self._state, numbers)
+        return catalogue_of(self._state, {name: self._numbers(name) for name in self.lines})
 
     def _schema_of(self, registered: Registered) -> Found:
         if (version := self._version_of(registered)) is None:

@@ -57,7 +57,7 @@ async def write_entries(
             _note_writes(hub, topic, await write_records(cluster, topic, records, batch_bytes))
         await _write_batches(hub, cluster, topic, [e for e in run if isinstance(e, Batch)], count)
         for transaction in (each for each in run if isinstance(each, Transaction)):
-            await _write_transaction(hub, cluster, topic, transaction)
+            _note_writes(hub, topic, await write_transaction(cluster, topic, transaction))
 
 
 def _note_writes(hub: Hub, topic: str, first_offsets: dict[int, int]) -> None:
@@ -119,9 +119,10 @@ def _by_partition(batch: Batch, partition_count: int) -> Iterator[Batch]:
     return (batch._replace(records=records, partition=index) for index, records in found.items())
 
 
-async def _write_transaction(
-    hub: Hub, cluster: Cluster, topic: str, transaction: Transaction
-) -> None:
+async def write_transaction(
+    cluster: Cluster, topic: str, transaction: Transaction
+) -> dict[int, int]:
+    """Write a transaction or a part of one, and return the first offset in each partition."""
     # By default an id of its own, so that two calls at once do not fence each other.
     name = f"kbroker-{transaction.name or os.urandom(8).hex()}"
     producer = TransactionalProducer(cluster, topic, name, random.Random(0), codec=Codec.NONE)
@@ -139,9 +140,8 @@ async def _write_transaction(
     except ClientError:
         await producer.abort()  # or it would hide later records until it times out
         raise
-    _note_writes(hub, topic, producer.first_offsets)
     if transaction.stays_open:
-        return
+        return producer.first_offsets
     await (producer.commit() if transaction.is_committed else producer.abort())
 
     async def missing() -> str | None:
@@ -150,6 +150,7 @@ async def _write_transaction(
         return "the markers of the transaction are not written yet" if is_ending else None
 
     await wait_until(missing, SETTLE_S)
+    return producer.first_offsets
 
 
 async def _send(producer: Producer, topic: str, records: Sequence[GivenRecord]) -> None:
