@@ -91,6 +91,7 @@ class BrokerProcess(Broker):
         super().__init__(0)
         self.folder = folder
         self.settings = dict(settings or {})
+        self.environment: dict[str, str] = {}  # added to that of this process
         self.start_s = 0.0  # of the last start, until clients were served
         self._process: subprocess.Popen[bytes] | None = None
         folder.mkdir(parents=True, exist_ok=True)
@@ -233,7 +234,7 @@ class Kbroker(BrokerProcess):
         environment: Mapping[str, str] | None = None,
     ) -> None:
         super().__init__(folder, settings)
-        self.environment = dict(environment or {})  # added to that of this process
+        self.environment |= environment or {}
         self._release = release or apache.chosen()
         self.python = python
         self._options = options or []
@@ -361,4 +362,4 @@ class ApacheKafka(BrokerProcess):
         command = apache.tool_command(
             "broker", properties, heap="1G", flags=APACHE_JVM_FLAGS, version=self._version
         )
-        return subprocess.Popen(command, stdout=log, stderr=log)
+        return subprocess.Popen(command, env=os.environ | self.environment, stdout=log, stderr=log)

@@ -138,6 +138,8 @@ def _columns(arguments: argparse.Namespace) -> list[Column]:
         found["jit"] = with_jit
     if arguments.python:
         found["python"] = columns.kbroker(arguments.python)
+    if arguments.installed:
+        found["installed"] = columns.installed_kbroker(arguments.installed)
     found |= {each.name: each for each in map(columns.command, arguments.command)}
     if not set(arguments.only) <= found.keys():
         raise SystemExit(f"--only takes any of {', '.join(found)}")
@@ -162,6 +164,8 @@ def _arguments() -> argparse.Namespace:
     add("--command", metavar="NAME=COMMAND", help="a broker: {host}, {port}, {data}", **repeated)
     add("--kfake", action="store_true", help="also measure kfake, as --write does; needs Go")
     add("--python", type=columns.python_path, help="also measure kbroker under this Python")
+    installed = "in the part syncing, also measure the kbroker that is installed for this Python"
+    add("--installed", type=columns.python_path, metavar="PYTHON", help=installed)
     add("--folder", type=Path, help="where the brokers' data lie meanwhile")
     apache.add_option(parser)
     arguments = parser.parse_args()

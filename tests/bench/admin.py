@@ -15,6 +15,7 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
+from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.metadata import (
     MetadataResponse,
 )
@@ -35,7 +36,7 @@ TIMEOUT_S = 120.0
 POLL_S = 0.05
 TOPIC_PARTITIONS = 100
 TOPICS_A_REQUEST = 10
-CREATE, METADATA, PRODUCE = 5, 9, 7  # versions
+CREATE, METADATA, PRODUCE, FETCH = 5, 9, 7, 11  # versions
 _RECORD_BYTES = 100
 _FOR_A_WHILE = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
@@ -93,6 +94,18 @@ def await_leaders(broker: BrokerProcess, topics: Topics) -> None:
                     del waiting[topic.name]
             if not waiting:
                 return
+
+
+def await_logs(broker: BrokerProcess, topics: Topics) -> None:
+    """Return when the broker serves every partition. Apache Kafka names leaders before that."""
+    with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
+        for name, count in topics.items():
+            for index in range(count):
+                request = request_for.fetch(name, 0, partition=index)
+                for _ in attempts(f"{name}-{index} is not served", interval_s=POLL_S):
+                    (topic,) = client.ask(request, FETCH, FetchResponse).responses
+                    if not topic.partitions[0].error_code:
+                        break
 
 
 def produce_to_all(broker: BrokerProcess, topics: Topics) -> None:

@@ -9,6 +9,7 @@ import shutil
 import sys
 from functools import partial
 from pathlib import Path
+from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat import apache
@@ -17,12 +18,12 @@ from kbroker.local.syncing import UNSYNCED
 from kbroker.system.python import IS_JIT_TESTED, JIT_VARIABLE
 from tests.bench.command_broker import CommandBroker
 from tests.bench.load import output_of
-from tests.bench.parts import GROUPS
+from tests.bench.parts import GROUPS, PARTS
 from tests.bench.rows import KFAKE, OURS, OURS_WITH_JIT, PEER
 from tests.interop.foreign.environments import CACHE, go
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
 
     from kbroker.compat.brokers import BrokerProcess
 
@@ -34,7 +35,8 @@ _KFAKE_PATH = "github.com/twmb/franz-go/pkg/kfake"
 _KFAKE_MODULE = Path(__file__).parent / "kfake"
 _ONLY_KBROKER = {"acls", "journal", "metrics", "registry", "control", "check"}
 _ONLY_KBROKER |= {"libraries", "failover", "reading", "moving", "schemas"}
-_ANY_BROKER = GROUPS - _ONLY_KBROKER - {"tls", "handshakes", "image", "replication", "syncing"}
+_SYNCING = PARTS["syncing"].groups
+_ANY_BROKER = GROUPS - _ONLY_KBROKER - _SYNCING - {"tls", "handshakes", "image", "replication"}
 _OF_KFAKE = frozenset(
     {"start", "idle", "create-1000", "rss", "produce", "small", "consume", "single"}
     | {"produce-50", "fetch-50", "metadata-50", "growth-partitions", "growth-connections"}
@@ -51,6 +53,7 @@ class Column(NamedTuple):
     groups: frozenset[str]
     prepare: Callable[[], str]
     python: str = sys.executable  # of kbroker's nodes in a cluster
+    environment: Mapping[str, str] = MappingProxyType({})  # which those nodes need
 
 
 def apache_kafka() -> Column:
@@ -72,8 +75,17 @@ def kbroker(python: str | None = None) -> Column:
         return Column(OURS, new, GROUPS, prepare)
     version = output_of(python, "-c", "import sys; print(*sys.version_info[:2], sep='.')")
     # The fixtures' brokers run under the benchmark's own Python.
-    groups = (_ANY_BROKER | {"replication", "syncing"}) - {"series", "fresh-test"}
+    groups = (_ANY_BROKER | _SYNCING | {"replication"}) - {"series", "fresh-test"}
     return Column(f"{OURS}-{version}", new, groups, prepare, python)
+
+
+def installed_kbroker(python: str) -> Column:
+    """Describe the kbroker that is installed for a Python, such as the last release."""
+    environment = {"PYTHONSAFEPATH": "1"}  # or else it would import this checkout, where it runs
+    new = partial(Kbroker, settings=OUR_SETTINGS, python=python, environment=environment)
+    version = output_of(python, "-P", "-m", "kbroker", "--version")
+    text = f"{version} ({output_of(python, '-V')})"
+    return Column(version, new, _SYNCING, lambda: text, python, environment)
 
 
 def kbroker_with_jit() -> Column | None:

@@ -1,5 +1,6 @@
 """A broker of other software, started by its command line."""
 
+import os
 import shlex
 import subprocess
 from typing import TYPE_CHECKING
@@ -31,4 +32,6 @@ class CommandBroker(BrokerProcess):
         text = self._command.format(
             host=self.host, port=self.port, data=shlex.quote(str(self.data))
         )
-        return subprocess.Popen(shlex.split(text), stdout=log, stderr=log)
+        return subprocess.Popen(
+            shlex.split(text), env=os.environ | self.environment, stdout=log, stderr=log
+        )

@@ -1,4 +1,4 @@
-"""The load for measurements: Java's producer and two small clients of our own."""
+"""The load for measurements: Java's producer and a few small clients of our own."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ import tempfile
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.compat import apache
 from kbroker.compat.brokers import POLL_INTERVAL_S, REPOSITORY
-from kbroker.compat.kit.waiting import attempts
+from kbroker.compat.kit.waiting import TIMEOUT_S, attempts
 from kbroker.compat.raw import RawClient
 from tests.bench.findings import Findings
 from tests.bench.process_stats import cpu_s, jit_cpu_s
@@ -109,6 +109,32 @@ def single(
     arguments = (broker.host, broker.port, topic, acks, first, warm_up, measured)
     report = _python("tests.bench.single", *arguments)
     return report["first_ms"], [(percent, ms) for percent, ms in report["distribution"]]
+
+
+class Pipelined(NamedTuple):
+    """The report of `pipelining.py`."""
+
+    acknowledged: int
+    seconds: float
+    delay_ms: float
+
+    @property
+    def per_s(self) -> float:
+        return self.acknowledged / self.seconds
+
+
+def pipeline(broker: BrokerProcess, work: str, topic: str, count: int, limit_s: float) -> Pipelined:
+    """Run a work of `pipelining.py` in a separate process, until it is done or at its limit."""
+    arguments = (work, broker.bootstrap, topic, count, limit_s)
+    return Pipelined(**_python("tests.bench.pipelining", *arguments))
+
+
+def pipeline_all(broker: BrokerProcess, work: str, topic: str, count: int) -> Pipelined:
+    """Run a work of `pipelining.py` to its end. Raises ValueError if that takes too long."""
+    done = pipeline(broker, work, topic, count, TIMEOUT_S)
+    if done.acknowledged < count:
+        raise ValueError(f"{broker.name} acknowledged {done.acknowledged} of {count} in {topic}")
+    return done
 
 
 def create_topic(broker: BrokerProcess, topic: str) -> None:

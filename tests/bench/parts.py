@@ -9,7 +9,8 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from tests.bench.rows import Row
-from tests.bench.sizes import REPLICATED_JIT_SHARE_MAX, Sizes
+from tests.bench.sizes import REPLICATED_JIT_SHARE_MAX, UNSYNCED_TIMES, Sizes
+from tests.kit.slow_disk import SYNC_MS
 
 FLAT = 1.25  # end over beginning; two equal runs differ by this much
 _FULL = Sizes()
@@ -82,10 +83,16 @@ def _replicated(partitions: int, title: str):
     yield from _work(f"replication.{partitions}.warm", f"{title}, warm", 1)
 
 
-def _synced(way: str, title: str, ratio: float | None):
+def _synced(way: str, title: str, ratio=None, single=None, pipelined=None):
     yield _row(f"syncing.{way}.1", f"{title}: one partition", "MB/s", 1, ratio=ratio)
     yield _row(f"syncing.{way}.12", f"{title}: twelve partitions", "MB/s", 1, ratio=ratio)
-    yield _row(f"syncing.{way}.single", f"{title}: one record at a time", "/s", 0, ratio=ratio)
+    yield _row(f"syncing.{way}.single", f"{title}: one record at a time", "/s", 0, ratio=single)
+    yield _row(f"syncing.{way}.pipelined", f"{title}: pipelined records", "/s", 0, ratio=pipelined)
+
+
+def _paced(name: str, title: str, delay_ms: float | None):
+    yield _row(f"slow-disk.{name}.rate", f"slow disk: {title}", "/s", 0, limit=950)
+    yield _row(f"slow-disk.{name}.delay", "their median delay", "ms", 0, limit=delay_ms)
 
 
 def _pauses(way: str, event: str):
@@ -139,10 +146,26 @@ PARTS = {
         "Synced is kbroker's default with `--data`, and Apache Kafka with "
         "`log.flush.interval.messages=1`. Unsynced is `--no-sync`, and Apache Kafka's default. "
         f"Each broker has one long-lived Java producer, which writes {_FULL.synced_bytes // 10**6} "
-        f"MB of 1 KB records in a run, with `acks=all` and default batches. A run of single "
-        f"records has {_FULL.synced_records:,} of 100 B. The four brokers take turns, after "
-        "warming up as in the part `replication`.",
-        (*_synced("on", "synced", 1.3), *_synced("off", "unsynced", None)),
+        "MB of 1 KB records in a run, with `acks=all` and default batches. Other records have "
+        f"100 B. A run has {_FULL.synced_records:,} of them one at a time. librdkafka pipelines "
+        f"{_FULL.pipelined:,} with a request for each, for at most "
+        f"{_FULL.pipelined_ms_max / 1000:g} s. Unsynced runs are {UNSYNCED_TIMES} times as large. "
+        "The brokers take turns, after warming up as in the part `replication`, but with at most "
+        f"{_FULL.synced_warm_ups_max} synced runs. On the slow disk, a sleep of {SYNC_MS} ms "
+        "replaces each sync, and such sleeps overlap freely. There, clients have their defaults, "
+        f"Apache Kafka is not warmed up, and a run lasts about {_FULL.slow_run_ms / 1000:g} s, "
+        "except for the first records. A rate counts what is acknowledged by then, and a record "
+        "that is still waiting counts with its delay so far. The steady records have keys, and go "
+        f"to twelve partitions. The consumer commits each of {_FULL.pipelined:,} records.",
+        (
+            *_synced("on", "synced", 1.3, 1.1, 4),
+            *_synced("off", "unsynced"),
+            *_paced("paced", "librdkafka sends 1,000 records a second", 3 * SYNC_MS),
+            *_paced("cluster", "the same on three nodes", None),
+            _row("slow-disk.commits", "slow disk: asynchronous commits", "/s", 0, limit=8_000),
+            _row("slow-disk.first", "slow disk: first records to 100 partitions", "s", limit=0.2),
+            _row("slow-disk.java", "slow disk: Java writes to 100 partitions", "MB/s", 1, limit=20),
+        ),
     ),
     "keyed": Part(
         "librdkafka writes 600,000 keyed JSON values of about 40 B to one partition, in batches of "

@@ -26,6 +26,7 @@ from tests.bench import (
     reading,
     rolls,
     schemas,
+    slow_disk,
     stalls,
     syncing,
     tls,
@@ -193,6 +194,7 @@ SCENARIOS = (
 COMPARISONS: dict[str, Callable[[list[Column], Path, Sizes], Results]] = {
     "producers": cells.compare,
     "syncing": syncing.compare,
+    "slow-disk": slow_disk.compare,
     "wide": wide.compare,
     "image": image,
     "libraries": libraries.starts,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 HEADLINE_ROUNDS = 5  # the README repeats these figures
+UNSYNCED_TIMES = 3  # the size of a synced run, because it is over much sooner
 REPLICATED_JIT_SHARE_MAX = 0.05  # of a warm cluster's CPU time
 
 
@@ -60,8 +61,14 @@ class Sizes:
     further_starts: int = 200
     spring_starts: int = 7  # after its first
     failovers: int = 24
-    synced_bytes: int = 20_000_000  # of a run
-    synced_records: int = 2_000  # one at a time
+    synced_bytes: int = 10_000_000  # of a run
+    synced_records: int = 1_000  # one at a time
+    synced_warm_ups_max: int = 8  # for each topic
+    pipelined: int = 8_000  # single records or commits of a run
+    pipelined_ms_max: int = 1_000  # of a run on the real disk
+    slow_run_ms: int = 2_000  # on the slow disk
+    slow_rounds: int = 3
+    slow_partitions: int = 100
     replicated_bytes: int = 100_000_000  # of a run
     replicated_warm_ups: int = 21  # at least, for Apache Kafka, which gets faster for 2 GB
     replicated_warm_ups_max: int = 30  # for each topic
@@ -116,6 +123,11 @@ QUICK = Sizes(
     failovers=4,
     synced_bytes=1_000_000,
     synced_records=20,
+    synced_warm_ups_max=3,
+    pipelined=200,
+    slow_run_ms=300,
+    slow_rounds=1,
+    slow_partitions=10,
     replicated_bytes=2_000_000,
     replicated_warm_ups=1,
     replicated_warm_ups_max=3,

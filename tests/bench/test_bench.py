@@ -15,7 +15,7 @@ import pytest
 
 from kbroker.compat.brokers import REPOSITORY, Kbroker
 from tests.bench import __main__ as command
-from tests.bench import clusters, columns, exchanges, load, page, process_stats
+from tests.bench import admin, clusters, columns, exchanges, load, page, process_stats
 from tests.bench.exchanges import Client, Round
 from tests.bench.findings import Findings, distribution, percentile
 from tests.bench.parts import CONTRIBUTORS_PAGE, GROUPS, PARTS, USERS_PAGE
@@ -47,7 +47,7 @@ def copied_pages(tmp_path):
 
 @pytest.fixture
 def running_broker(tmp_path):
-    broker = Kbroker(tmp_path)
+    broker = Kbroker(tmp_path, {"group.initial.rebalance.delay.ms": "0"})
     broker.start()
     yield broker
     broker.wipe()
@@ -243,6 +243,17 @@ def test_a_run_with_a_refused_record_gives_no_figure(running_broker):
         assert produce("t", 10, 100).mb_per_s > 0
         with pytest.raises(ValueError, match="the producer failed"):
             produce("t", 1, 2_000_000)
+
+
+@pytest.mark.slow
+def test_a_pipelined_run_counts_only_what_is_acknowledged_within_its_limit(running_broker):
+    admin.create_topics(running_broker, {"t": 1}, a_request=1)
+    assert load.pipeline_all(running_broker, "single", "t", 20).acknowledged == 20
+    assert load.pipeline_all(running_broker, "commit", "t", 20).acknowledged == 20
+    assert load.pipeline(running_broker, "commit", "t", 21, 0.2).acknowledged <= 20
+    assert load.pipeline(running_broker, "paced", "t", 10**6, 0.2).per_s <= 1_010
+    with pytest.raises(ValueError, match="_UNKNOWN_PARTITION"):
+        load.pipeline_all(running_broker, "each-partition", "t", 2)
 
 
 def collected(results):

@@ -6,6 +6,7 @@ hosts. kbroker and Apache Kafka get the same kind of configuration file.
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 import sys
@@ -141,7 +142,8 @@ class Node(BrokerProcess):
             command = apache.tool_command("broker", str(self.properties))
         if self.on is not None:
             command = self.on.within(*command)
-        return subprocess.Popen(command, cwd=REPOSITORY, stdout=log, stderr=log)
+        environment = os.environ | self.environment
+        return subprocess.Popen(command, cwd=REPOSITORY, env=environment, stdout=log, stderr=log)
 
 
 def start_together(cluster: Sequence[Node]) -> None:

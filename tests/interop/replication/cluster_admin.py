@@ -49,12 +49,14 @@ def running(
     settings: Mapping[str, str] | None = None,
     on: Sequence[Host] = (),
     python: str = sys.executable,
+    environment: Mapping[str, str] | None = None,
 ) -> Iterator[list[Node]]:
     """Run a cluster whose topics have three replicas and min.insync.replicas=2."""
     settings = SETTINGS | dict(settings or {})
     cluster = nodes(folder, ours=ours, count=count, settings=settings, on=on)
     for node in cluster:
         node.python = python
+        node.environment |= environment or {}
     with started(cluster):
         yield cluster
 
