@@ -27,8 +27,9 @@ from kbroker.drills.run.services import supervisor
 from kbroker.drills.run.system import feeding, progress, system_start
 from kbroker.drills.search import suspicions
 from kbroker.drills.suite import command, plans, runs
-from kbroker.harness.control import journal, rules, seed
+from kbroker.harness.control import journal, rules
 from kbroker.harness.control.chaos import cautions, director
+from kbroker.harness.control.entry_parsing import GAP_MAX, SKIPPED_MAX
 from kbroker.harness.control.operations import clock, parameters, records, state
 from kbroker.security.authentication import settings
 from kbroker.security.authentication.sasl import endpoint, exchange, signed_tokens
@@ -206,7 +207,7 @@ def _control() -> dict[str, str]:
             "object"
         ),
         "active fault rules": f"{rules.RULES_MAX:,}",
-        "a gap or a batch": f"{seed.GAP_MAX:,} offsets, and {seed.SKIPPED_MAX:,} before a batch",
+        "a gap or a batch": f"{GAP_MAX:,} offsets, and {SKIPPED_MAX:,} before a batch",
         "a wait or a delay": _time(parameters.WAIT_MAX_S),
         "the clock": (
             f"{_time(clock.STEP_MAX_S)} per advance, {clock.STEPS_MAX:,} advances and expiries "
