@@ -171,6 +171,8 @@ async def test_a_running_compaction_removes_no_tombstone_once_a_replica_is_added
             await trio.lowlevel.checkpoint()
         partition.replicas = [*partition.replicas, 2]
 
+    # That loop stops virtual time, and at time 0 even the pause of an unlimited rate is not 0.
+    await trio.sleep(1)
     nursery.start_soon(add_replica)
     assert not await cleaner.clean_now(partition, is_forced=True)
     assert await cleaner.clean_now(partition, is_forced=True)
