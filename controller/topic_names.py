@@ -15,6 +15,8 @@ SHARE_GROUP_STATE: Final = "__share_group_state"
 INTERNAL_TOPICS: Final = frozenset((CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE))
 # A schema registry's topic. To brokers and in the protocol, it is an ordinary one.
 SCHEMAS_TOPIC: Final = "_schemas"
+# Through this ordinary topic, nodes that are started one by one agree on what a seed has written.
+SEED_TOPIC: Final = "_kbroker_seed"
 
 NAME_LENGTH_MAX: Final = 249
 

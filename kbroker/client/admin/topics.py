@@ -8,6 +8,7 @@ from kbroker.client.errors import ClientError, check
 from kbroker.controller.topic_names import (
     CONSUMER_OFFSETS,
     SCHEMAS_TOPIC,
+    SEED_TOPIC,
     SHARE_GROUP_STATE,
     TRANSACTION_STATE,
 )
@@ -52,6 +53,7 @@ LOSSES: Final = {
     "acknowledged.",
     SCHEMAS_TOPIC: "Without its records, the schema registry loses all subjects and schemas, and "
     "records that were written with them can no longer be decoded.",
+    SEED_TOPIC: "Without its records, a node may write records of a seed that another has written.",
 }
 
 
@@ -63,7 +65,7 @@ class CreatedTopic(NamedTuple):
 
 
 def is_internal(topic: Topic) -> bool:
-    """Return True for Kafka's own topics, and for a registry's, which brokers do not mark."""
+    """Return True for Kafka's own topics, and for kbroker's, which brokers do not mark."""
     return topic.is_internal or topic.name in LOSSES
 
 

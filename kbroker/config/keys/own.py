@@ -131,6 +131,13 @@ class OwnKeys(Keyed):
         doc="Whether a start changes a stored topic that would delete records which the configs in "
         "`--topic` or in the seed keep. Otherwise such a start is refused.",
     )
+    kbroker_topics_reseed = Key[Strings](
+        "kbroker.topics.reseed",
+        LIST,
+        (),
+        doc="The topics that a start deletes, with all their records, and seeds again if they no "
+        "longer agree with the seed. For other topics, such a start is refused.",
+    )
     kbroker_pid_file = Key[str | None](
         "kbroker.pid.file",
         STRING,

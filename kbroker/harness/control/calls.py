@@ -34,8 +34,26 @@ if TYPE_CHECKING:
 
     type HubMethod[**P, T] = Callable[Concatenate[HubCalls, P], Awaitable[T]]
 
-    # By the topic's id in hex: the digest of its records in the seed, or "" until all are written.
-    SeedNotes: TypeAlias = dict[str, str]
+    # By the partition that a seed's entries name, or "": their number and their digest.
+    Written: TypeAlias = dict[str, tuple[int, str]]
+    # The digest of entries that may be written in part, and each partition's end offset before.
+    Writing: TypeAlias = tuple[str, list[int]]
+
+    class SeedNote(TypedDict):
+        """What a seed has written to a topic."""
+
+        written: Written
+        writing: Writing | None
+
+    # By the topic's id in hex. 0.25.0 noted the digest of its lines, or "" until all were written.
+    SeedNotes: TypeAlias = dict[str, SeedNote | str]
+
+    class SeedState(TypedDict):
+        """What a node knows that matters to a seed."""
+
+        notes: SeedNotes | None  # None if its data is temporary
+        meets_others: bool
+        reseeded: list[str]
 
     class AgentStatus(TypedDict):
         """The state of a node. Its addresses and metadata offset are present only while it runs."""
@@ -111,8 +129,8 @@ class Calls(Protocol):
     async def check_stored_topics(self, *, wanted: dict[str, dict[str, str]]) -> None:
         """Raise ControlError if a stored topic deletes more than it would with these configs."""
 
-    async def read_seed_notes(self) -> SeedNotes | None:
-        """Return what `write_seed_notes` has stored, or None if the node's data is temporary."""
+    async def read_seed_state(self) -> SeedState:
+        """Return what `write_seed_notes` has stored, and the settings that concern a seed."""
 
     async def write_seed_notes(self, *, notes: SeedNotes) -> None:
         """Store which records of a seed the topics have got, durably."""

@@ -286,7 +286,7 @@ def read_seed(
     records: dict[str, list[Entry]] = {}
     for run in [run for path in paths for run in reader.runs(path, _chunks(path, fill))]:
         records.setdefault(run.topic, []).extend(reader.entries(run))
-    extents = {name: _extent(listed) for name, listed in records.items()}
+    extents = {name: extent_of(listed) for name, listed in records.items()}
     for name in sorted(reader.may_be_expired & extents.keys()):
         extents[name] = extents[name]._replace(oldest_ms=None)
     topics = dict(reader.topics)
@@ -381,7 +381,7 @@ def _lines(path: str, fill: Callable[[str], str]) -> list[str]:
     return text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
 
 
-def _extent(entries: Sequence[Entry]) -> Extent:
+def extent_of(entries: Sequence[Entry]) -> Extent:
     counts = (index + 1 for index in named_partitions(entries) if index is not None)
     times = [each.timestamp_ms for each in records_of(entries)]
     times += [each.append_time_ms for each in entries if isinstance(each, Batch)]

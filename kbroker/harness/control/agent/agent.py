@@ -23,6 +23,7 @@ from kbroker.common.containment import contained
 from kbroker.common.events import LISTENER, Kind
 from kbroker.common.failures import Failures, failures_text
 from kbroker.config import BrokerConfig, ConfigError
+from kbroker.config.checks.roles import meets_others
 from kbroker.config.parsers.listeners import (
     client_listeners,
     inter_broker_listener,
@@ -63,6 +64,7 @@ if TYPE_CHECKING:
         HubMethod,
         Observed,
         SeedNotes,
+        SeedState,
     )
     from kbroker.harness.control.journal import Dropped, PackedEntry
     from kbroker.harness.control.link import Call
@@ -426,10 +428,12 @@ class Agent(Calls):
         except StartupError as error:
             raise ControlError(str(error)) from error
 
-    async def read_seed_notes(self) -> SeedNotes | None:
-        if self._disk.is_temporary:
-            return None
-        return await trio.to_thread.run_sync(seed_notes.read, self._disk, self._metadata_dir)
+    async def read_seed_state(self) -> SeedState:
+        config, notes = self._settings.config, None
+        if not self._disk.is_temporary:
+            notes = await trio.to_thread.run_sync(seed_notes.read, self._disk, self._metadata_dir)
+        reseeded = list(config.kbroker_topics_reseed)
+        return {"notes": notes, "meets_others": meets_others(config), "reseeded": reseeded}
 
     async def write_seed_notes(self, *, notes: SeedNotes) -> None:
         await trio.to_thread.run_sync(seed_notes.write, self._disk, self._metadata_dir, notes)

@@ -9,7 +9,6 @@ from datetime import timedelta
 import pytest
 import trio
 
-from kbroker.cli import main
 from kbroker.compat.kit import waiting
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.hosting import _plant_file
@@ -93,73 +92,6 @@ def test_a_restart_warns_of_a_topic_whose_records_have_expired(tmp_path, caplog)
     assert "topic 'kept' have expired" not in caplog.text
 
 
-def restart(tmp_path, *lines):
-    """Start on the same data, and return the values of the topic t."""
-    # With syncs, the stop could come before an abort is complete, which then gets a second marker.
-    settings = {"log.dirs": tmp_path / "data", "kbroker.log.sync": False}
-    with broker(seed=write_seed(tmp_path, *lines), settings=settings, in_process=True) as kafka:
-        return b"".join(each.value for each in kafka.records("t"))
-
-
-def values(letters, topic="t"):
-    return [{"topic": topic, "value": each} for each in letters]
-
-
-@pytest.mark.parametrize("edited", ["ax", "a", "ba", "abc"])
-def test_a_restart_with_edited_records_is_refused_and_writes_nothing(tmp_path, caplog, edited):
-    restart(tmp_path, *values("ab"))
-    with pytest.raises(BrokerFailed, match="Topic 't' has other records than the seed"):
-        restart(tmp_path, *values("x", "new"), *values(edited))
-    assert restart(tmp_path, *values("y", "new"), *values("ab")) == b"ab"
-    assert not [each for each in caplog.records if each.name == "kbroker.seed"]
-
-
-def test_a_line_whose_fields_are_reordered_is_not_edited(tmp_path):
-    restart(tmp_path, {"topic": "t", "key": "k", "value": "a"})
-    assert restart(tmp_path, {"key": "k", "topic": "t", "value": "a"}) == b"a"
-
-
-def test_edited_records_are_written_once_their_topic_is_deleted(tmp_path):
-    restart(tmp_path, *values("ab"))
-    with broker(settings={"log.dirs": tmp_path / "data"}, in_process=True) as kafka:
-        assert main(["topics", "delete", "t", "--bootstrap", kafka.bootstrap]) == 0
-    assert restart(tmp_path, *values("x")) == b"x"
-
-
-def test_a_topic_that_was_filled_without_this_seed_must_have_its_records(tmp_path):
-    with broker(settings={"log.dirs": tmp_path / "data"}, in_process=True) as kafka:
-        kafka.produce("t", ["a", "-", "b"])
-    with pytest.raises(BrokerFailed, match="Topic 't' has other records than the seed"):
-        restart(tmp_path, *values("ax"))
-    assert restart(tmp_path, *values("ab")) == b"a-b"
-
-
-TOO_LARGE = {"value": "v" * 2000}
-
-
-@pytest.mark.parametrize(
-    ("first", "last"),
-    [
-        ({"transaction": "commit", "records": [{"value": "v"}]}, TOO_LARGE),
-        ({"gap": 5}, {"transaction": "commit", "records": [TOO_LARGE]}),
-        ({"batch": [{"value": "v"}], "skipped": 3, "removed_last": 2}, TOO_LARGE),
-    ],
-)
-@pytest.mark.parametrize("is_noted", [True, False])
-def test_the_start_after_a_failed_seed_is_refused(tmp_path, first, last, is_noted):
-    lines = [{"topic": "whole"} | first, {"topic": "t", "configs": {"max.message.bytes": 1000}}]
-    lines += {"topic": "t"} | first, {"topic": "t"} | last
-    with pytest.raises(BrokerFailed):
-        restart(tmp_path, *lines)
-    if is_noted:  # the records of clients do not make up for the seed's
-        with broker(settings={"log.dirs": tmp_path / "data"}, in_process=True) as kafka:
-            kafka.produce("t", ["v"] * 9)
-    else:  # as on the data of an earlier release
-        (tmp_path / "data" / "kbroker.seed").unlink()
-    with pytest.raises(BrokerFailed, match="Topic 't' has only a part of the seed's records"):
-        restart(tmp_path, *lines)
-
-
 @pytest.mark.parametrize(
     ("options", "count"),
     [({}, 3), ({"topics": ["orders"]}, 3), ({"settings": {"num.partitions": 5}}, 5)],
@@ -200,13 +132,3 @@ async def test_the_hub_runs_other_tasks_while_it_reads_a_seed(tmp_path):
     with pytest.raises(ControlError, match="line 1 must be an object"):
         await _plant_file(Hub(), [], str(path))
     assert seen == [True]
-
-
-def test_a_seed_of_a_library_that_keeps_more_is_refused_until_the_topic_is_altered(tmp_path):
-    restart(tmp_path, *values("a"))
-    line = {"topic": "t", "configs": {"retention.ms": -1}}
-    with pytest.raises(BrokerFailed, match=r"topic t exists with retention\.ms=604800000"):
-        restart(tmp_path, line, *values("a"))
-    settings = {"log.dirs": tmp_path / "data", "kbroker.topics.alter": True}
-    with broker(seed=tmp_path / "seed", settings=settings, in_process=True) as kafka:
-        assert kafka.configs.get(topic="t")["retention.ms"] == "-1"

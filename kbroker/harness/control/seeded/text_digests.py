@@ -33,7 +33,9 @@ def text_digests(paths: Sequence[str]) -> dict[str, list[str]]:
             if not isinstance(fields, dict) or ("subject" in fields and "topic" not in fields):
                 continue
             if "topic" in fields and fields.keys() <= _TOPIC_FIELDS:
-                defaults[fields["topic"]] = {n: fields[n] for n in _DEFAULT_FIELDS & fields.keys()}
+                defaults[fields["topic"]] = {
+                    n: v for n, v in fields.items() if n in _DEFAULT_FIELDS
+                }
             else:
                 topic = fields.get("topic")
                 above = next(reversed(defaults), "")
