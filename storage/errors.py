@@ -107,7 +107,11 @@ class RollDue(StorageError):
 
 
 class OutOfOrderSequence(StorageError):
-    """OUT_OF_ORDER_SEQUENCE_NUMBER: records before these are missing."""
+    """OUT_OF_ORDER_SEQUENCE_NUMBER: the batch does not continue the producer's last one."""
+
+
+class SequenceGap(OutOfOrderSequence):
+    """Records before these are missing, and may still arrive."""
 
 
 class DuplicateSequence(StorageError):

@@ -13,6 +13,7 @@ from kbroker.storage.errors import (
     InvalidProducerEpoch,
     InvalidRecord,
     OutOfOrderSequence,
+    SequenceGap,
     TransactionCoordinatorFenced,
 )
 from kbroker.storage.record.batch import (
@@ -93,7 +94,7 @@ def check_sequence(entry: ProducerStateEntry, header: BatchHeader) -> None:
         return  # an unknown producer may start at any sequence
     if header.producer_epoch != current_epoch:
         if sequence:
-            raise OutOfOrderSequence(
+            raise SequenceGap(
                 f"invalid sequence number for new epoch of producer {header.producer_id}: "
                 f"{header.producer_epoch} (request epoch), {sequence} (seq. number), "
                 f"{current_epoch} (current producer epoch)"
@@ -101,7 +102,9 @@ def check_sequence(entry: ProducerStateEntry, header: BatchHeader) -> None:
         return
     last_sequence = entry.last_sequence
     if sequence != last_sequence + 1 and (sequence or last_sequence != INT32_MAX):
-        raise OutOfOrderSequence(
+        # Sequences wrap around, so the shorter distance decides.
+        is_ahead = 0 < (sequence - last_sequence) & INT32_MAX <= INT32_MAX // 2
+        raise (SequenceGap if is_ahead else OutOfOrderSequence)(
             f"out of order sequence number for producer {header.producer_id}: "
             f"{sequence} (incoming seq. number), {last_sequence} (current end sequence number)"
         )

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.storage.errors import InvalidTransactionState, OutOfOrderSequence
+from kbroker.storage.errors import InvalidTransactionState, SequenceGap
 
 if TYPE_CHECKING:
     from kbroker.storage.record.batch import BatchHeader
@@ -67,7 +67,7 @@ class Verifications:
     ) -> None:
         """Check that a transactional batch may be appended. `given` is None if unverified.
 
-        Raises InvalidTransactionState if the transaction has ended since, and OutOfOrderSequence if
+        Raises InvalidTransactionState if the transaction has ended since, and SequenceGap if
         an earlier batch is outstanding, which makes the producer retry.
         """
         pending = self._pending.get(header.producer_id)
@@ -84,7 +84,7 @@ class Verifications:
         if pending.bumps_epoch and (entry is None or not entry.batches):
             lowest = 0
         if sequence > lowest:
-            raise OutOfOrderSequence(
+            raise SequenceGap(
                 f"out of order sequence number for producer {header.producer_id}: {sequence} "
                 f"(incoming seq. number), {lowest} (earliest to come)"
             )

@@ -24,6 +24,7 @@ from kbroker.storage.errors import (
     DiskFull,
     OutOfDescriptors,
     RollDue,
+    SequenceGap,
     is_out_of_space,
 )
 from kbroker.storage.log.validator import validate
@@ -59,6 +60,10 @@ logger = logging.getLogger("kbroker.partition")
 NO_LEADER_EPOCH = -1
 UNCOUNTED_BYTES = INT64_MAX  # makes listeners count the bytes themselves
 ONLY_OFFSETS = 0  # no bytes: a fetch goes on waiting, but its response will have the new offsets
+# After a leader change, a batch can overtake one that was refused with NOT_LEADER_OR_FOLLOWER.
+# OUT_OF_ORDER_SEQUENCE_NUMBER would make librdkafka raise its epoch and resend stored batches, so
+# for this long a gap in the sequence gets NOT_LEADER_OR_FOLLOWER too.
+RETRIABLE_GAPS_MS = 5000
 
 
 class Partition:
@@ -67,6 +72,7 @@ class Partition:
     __slots__ = (
         "_commits",
         "_end_listeners",
+        "_gaps_retriable_until_ms",
         "_isr",
         "_listeners",
         "_store",
@@ -136,6 +142,7 @@ class Partition:
         self.deletions: CommitQueue | None = None  # waiters for the low watermark
         self.leader_id = self.leader_epoch = -1
         self.epoch_start = 0  # log end offset when this leader's epoch began
+        self._gaps_retriable_until_ms: int | None = None
         self.followers: Followers | None = None  # only on a leader with followers
         if self.high_watermark < high_watermark:
             self.unsaved_high_watermarks[self] = None
@@ -149,6 +156,7 @@ class Partition:
     def apply(self, state: PartitionImage) -> None:
         """Apply the partition's state from the metadata image."""
         led = self.is_leader
+        followed = not led and self.leader_id >= 0
         epochs_on = state.leader_epoch - self.leader_epoch
         self.leader_id = state.leader
         self.leader_epoch = state.leader_epoch
@@ -163,6 +171,8 @@ class Partition:
             self._fail_waiting(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             if leads and not self.offline:
                 self._commits = CommitQueue(self.high_watermark)
+                if state.leader_epoch > 0 and (followed or self.is_replicated):
+                    self._gaps_retriable_until_ms = self.isr_keeper.now_ms() + RETRIABLE_GAPS_MS
         if epochs_on and leads and not self.offline:
             self.unsaved_high_watermarks[self] = None
             self.epoch_start = self.log.log_end_offset
@@ -275,7 +285,8 @@ class Partition:
     ) -> AppendInfo:
         """Append a batch as the leader, move the high watermark, and wake waiting fetches.
 
-        Raises the errors of `Log.append`. After RollDue, repeat it in `with_roll`.
+        Raises the errors of `Log.append`, but a new leader raises RequestError for a gap in the
+        sequence. After RollDue, repeat it in `with_roll`.
         """
         log = self.log
         try:
@@ -288,6 +299,11 @@ class Partition:
             )
         except DiskError as error:
             self.note_failure(error)
+            raise
+        except SequenceGap as gap:
+            until_ms = self._gaps_retriable_until_ms
+            if until_ms is not None and self.isr_keeper.now_ms() < until_ms:
+                raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER) from gap
             raise
         if info.duplicate:
             return info

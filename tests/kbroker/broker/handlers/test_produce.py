@@ -30,6 +30,7 @@ from .data_path import DataPath, batch, partition_state
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from kbroker.broker.partitions.partition import Partition
     from kbroker.wire.message import Blob
 
 LATEST = 13
@@ -324,6 +325,64 @@ def test_a_gap_in_sequences_and_an_old_epoch_are_refused(path: DataPath) -> None
     answer = send(path, request(batch(b"b", producer=(7, 2, 41))))
     assert answer.error_code == ErrorCode.INVALID_PRODUCER_EPOCH
     assert send(path, request(batch(b"b", producer=(7, 4, 0)))).error_code == 0
+
+
+def error_of(path: DataPath, sequence: int, epoch: int = 0) -> int:
+    return send(path, request(batch(b"a", producer=(7, epoch, sequence)))).error_code
+
+
+def elect_again(partition: Partition, replicas: tuple[int, ...] = (1, 2)) -> None:
+    """Let broker 2 lead, and then this one."""
+    partition.apply(partition_state(2, (1, 2), partition.leader_epoch + 1))
+    partition.apply(partition_state(1, replicas, partition.leader_epoch + 1))
+
+
+@pytest.mark.parametrize("replicas", [(1, 2), (1,)], ids=["elected", "reassigned"])
+@pytest.mark.parametrize("first", [0, 2**31 - 2], ids=["first", "wrapping"])
+def test_a_batch_that_overtakes_another_at_a_new_leader_can_be_retried(
+    path: DataPath, replicas: tuple[int, ...], first: int
+) -> None:
+    partition = path.add("t", replicas=(1, 2), leader_epoch=0)
+    assert error_of(path, first) == ErrorCode.NONE
+    elect_again(partition, replicas)
+    assert error_of(path, (first + 2) % 2**31) == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert partition.log_end_offset == 1
+    assert error_of(path, first + 1) == error_of(path, (first + 2) % 2**31) == ErrorCode.NONE
+
+
+@pytest.mark.parametrize("epoch", [0, 1])
+def test_a_gap_that_stays_gets_kafkas_error_soon_after_a_leader_change(
+    path: DataPath, epoch: int
+) -> None:
+    partition = path.add("t", replicas=(1, 2), leader_epoch=0)
+    assert error_of(path, 0) == ErrorCode.NONE
+    elect_again(partition)
+    path.isrs.time_ms += 4999
+    partition.apply(partition_state(1, (1, 2), partition.leader_epoch + 1))  # the same leader
+    assert error_of(path, 2, epoch) == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    path.isrs.time_ms += 1
+    assert error_of(path, 2, epoch) == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+
+
+def test_a_forgotten_batch_gets_kafkas_error_at_once_from_a_new_leader(path: DataPath) -> None:
+    partition = path.add("t", replicas=(1, 2), leader_epoch=0)
+    assert {error_of(path, sequence) for sequence in range(6)} == {ErrorCode.NONE}
+    elect_again(partition)
+    assert error_of(path, 0) == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+
+
+def test_a_gap_gets_kafkas_error_at_once_if_no_other_broker_has_led(path: DataPath) -> None:
+    path.add("t", replicas=(1, 2), leader_epoch=0)
+    assert error_of(path, 0) == ErrorCode.NONE
+    assert error_of(path, 2) == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+
+
+def test_a_gap_gets_kafkas_error_at_once_from_a_sole_replica_that_returns(path: DataPath) -> None:
+    partition = path.add("t")
+    assert error_of(path, 0) == ErrorCode.NONE
+    partition.apply(partition_state(-1, leader_epoch=6))
+    partition.apply(partition_state(1, leader_epoch=7))
+    assert error_of(path, 2) == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
 
 
 def test_a_produce_to_a_follower_gets_the_current_leader_and_its_endpoint(path: DataPath) -> None:
