@@ -153,7 +153,8 @@ def follow(terminal, refusal):
 def test_a_backlog_that_a_group_has_skipped_is_not_deleted_and_can_be_read(terminal):
     words = spread_without_group(terminal, "skipped")
     consume = ("consume", "skipped-wide", "--group=skipped", "--until-end")
-    assert terminal.run(*consume) == ""
+    to_end = ("skipped", "--topic=skipped-wide", "--to-latest", "--execute")
+    terminal.run("groups", "reset-offsets", *to_end)  # as a consumer with default settings commits
     refusal = terminal.run(*words, "--back", "--delete", status=1)
     assert terminal.run(*words, status=1) == refusal
     follow(terminal, refusal)
