@@ -300,8 +300,9 @@ def take_plain(
 def extremes(records: Sequence[New]) -> Extremes:
     """Find the records that come closest to a topic's limits."""
     highest = oldest = newest = largest_at = keyless_at = -1
-    largest = index = 0
-    for key, value, headers, timestamp, partition, _ in records:
+    largest = 0
+    for index in range(len(records)):
+        key, value, headers, timestamp, partition, _ = records[index]
         size = (0 if key is None else len(key)) + (0 if value is None else len(value))
         if headers:
             for name, content in headers:
@@ -315,7 +316,6 @@ def extremes(records: Sequence[New]) -> Extremes:
         if timestamp is not None:
             newest = max(newest, timestamp)
             oldest = timestamp if oldest < 0 else min(oldest, timestamp)
-        index += 1
     return highest, oldest, newest, largest, largest_at, keyless_at
 
 

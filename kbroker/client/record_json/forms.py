@@ -12,8 +12,9 @@ A key or value with a schema is JSON, or bytes that hold JSON text. The fields i
 the schema. Parsing leaves such a part in `unencoded`, for the registry's encoder.
 
 An unknown field of a file's record, or of an exported one, is ignored with a warning. The record is
-refused if it has no value, or if the field is a misspelling of one that it lacks. In an export, a
-field that is null, false or [] causes no warning. Records in a program have no unknown fields.
+refused if it has no value, if the field is a misspelling of one that it lacks, or if it may hold a
+key or value that it lacks. In an export, a field that is null, false or [] causes no warning.
+Records in a program have no unknown fields.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ import binascii
 import json
 from base64 import b64decode, b64encode
 from contextlib import suppress
+from decimal import Decimal
 from enum import Enum, auto
 from functools import lru_cache, partial
 from json.encoder import encode_basestring
@@ -39,6 +41,7 @@ from kbroker.storage.record.batch import TimestampType
 from kbroker.storage.record.scanning import scanner
 
 from .exports import FORM_FIELDS, convert
+from .exports.field_names import part_held_by, without_key
 from .exports.redpanda_console import is_wrapper
 from .exports.source import PARTS as PARTS
 from .exports.source import TOOL_FIELD, Tool
@@ -55,6 +58,7 @@ if TYPE_CHECKING:
     Headers = list[tuple[str, bytes | None]]
 
 TIMESTAMP_MAX = (1 << 63) - 1
+_SECONDS = range(10**8, 10**11)
 _NUMBER_MAX = (1 << 31) - 1  # of a schema's id or version
 _LIKELY_ID_MAX = (1 << 24) - 1  # other binary data may also begin with a zero
 EXPORT_FIELDS = ("offset", "timestamp_type", TOOL_FIELD, "key_schema_hash", "value_schema_hash")
@@ -264,15 +268,25 @@ class _NotPlain(Exception):
 
 
 def own_fields(
-    record: object, where: str, context: SchemaContext, defaults: Mapping[str, object], notes: Notes
+    record: object,
+    where: str,
+    context: SchemaContext,
+    defaults: Mapping[str, object],
+    notes: Notes,
+    replaced: Mapping[str, object] | None = None,
 ) -> dict[str, Any]:
     """Return a record that a user gives, in any tool's form, as `parse_record` takes it.
 
-    `defaults` may name the form. Raises UserError for a field that may be needed, but is unknown.
+    `defaults` may name the form, and `replaced` has fields that take the place of the record's.
+    Raises UserError for a field that may be needed, but is unknown.
     """
     if not isinstance(record, dict):
         raise _not_a_record(where)
+    if replaced and "key" in replaced:
+        record = without_key(record)
     fields = convert(record, where, context.topic, defaults, notes)
+    if replaced:
+        fields = {**fields, **replaced}
     if not fields.keys() <= RECORD_FIELDS:
         _check_unknown(fields, where, context, notes)
     return fields
@@ -299,6 +313,11 @@ def _check_unknown(
         meant = _misspelled_field(name)
         if meant and content is not None and fields.get(meant) is None:
             raise UserError(f"{where}: Unknown field {name!r}. Did you mean {meant}?")
+        if (part := part_held_by(name, content)) and fields.get(part) is None:
+            raise UserError(
+                f"{where}: the unknown field {name!r} may hold the {part}, which the record lacks. "
+                f'Rename it to "{part}" if it is text, or to "{part}_base64", or remove it.'
+            )
     if unknown:
         names = cut(", ".join(unknown), 1000)
         notes.add(("fields", *unknown), f"{where}: unknown fields are ignored: {names}.")
@@ -346,9 +365,16 @@ def parse_record(
 
 
 def parse_timestamp(value: object, where: str) -> int | None:
-    """Return milliseconds since 1970, given as a number or as ISO 8601. Raises UserError."""
+    """Return milliseconds since 1970, given as a number or as ISO 8601. Raises UserError.
+
+    A number with a decimal point is seconds, if that makes it a time from 1973 to 5138.
+    """
     if value is None or (type(value) is int and 0 <= value <= TIMESTAMP_MAX):
         return value
+    if isinstance(value, float | Decimal) and Decimal(value).is_finite():
+        number = Decimal(str(value))
+        if _SECONDS.start <= number <= TIMESTAMP_MAX:
+            return int(number * 1000 if number < _SECONDS.stop else number)
     from datetime import UTC, datetime, timedelta
 
     # Python would read some milliseconds in quotes as a date in the 18th century.

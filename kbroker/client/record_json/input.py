@@ -83,6 +83,7 @@ class JsonInput:
         self._array_where = ""
         self._unfinished: _Unfinished | None = None
         self._decoder = _Decoder()
+        self.is_one_value_a_line = True  # so far
 
     def read_all(self, lines: Sequence[str]) -> Iterator[tuple[str, object]]:
         """Yield each value of a whole input, after the words that say where it begins."""
@@ -110,12 +111,16 @@ class JsonInput:
             line = line.decode(errors="surrogateescape").removeprefix("\ufeff")
         if self._unfinished is None or not self._not_utf_8:
             self._not_utf_8 = 0 if line.isascii() or not NOT_UTF_8.search(line) else self._number
+        has_value = False
         for chunk in self._values(line):
             if self._not_utf_8 and not is_from_kcat(chunk.values[0]):
                 where = f"{self._line_name} {self._not_utf_8}"
                 raise UserError(f"{where} is not UTF-8. {self._encoding_fix}")
             if not is_progress(chunk.values[0]):
+                self.is_one_value_a_line &= not has_value and self._place is _Place.OUTSIDE_ARRAY
+                has_value = True
                 yield chunk
+        self.is_one_value_a_line &= has_value
 
     def _values(self, line: str) -> Iterator[Chunk]:
         line_where, position, is_first = f"{self._line_name} {self._number}", 0, True

@@ -109,7 +109,7 @@ class Producer:
         self._is_idempotent = idempotent and acks == ALL_REPLICAS
         self._timeout_ms = timeout_ms
         self._transactional_id = transactional_id
-        self._batch_bytes = batch_bytes
+        self.batch_bytes = batch_bytes
         self.first_offsets: dict[int, int] = {}  # that it has written, by partition
         self._topic: Topic | None = None
         self._producer_id = NO_PRODUCER
@@ -130,6 +130,18 @@ class Producer:
         self._keyless_partition = self._any_partition()
         if self._is_idempotent:
             await self._cluster.retry(self._init_producer_id)
+
+    async def await_partitions(self, count: int) -> None:
+        """Wait until the metadata shows that the topic has grown. Raises ClientError."""
+
+        async def look() -> Topic:
+            topic = await self._cluster.topic(self._name, create=True, needs_leaders=False)
+            if len(topic.partitions) < count:
+                what = f"Partition {self._name}-{count - 1}"
+                raise BrokerError(what, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+            return topic
+
+        self._topic = await self._cluster.retry(look)
 
     async def _init_producer_id(self) -> None:
         response = await self._cluster.ask_any(
@@ -153,7 +165,7 @@ class Producer:
         Records without a timestamp get `now_ms`. Raises ClientError like `flush`.
         """
         batches: dict[int, OpenBatch] = {}
-        limit, count, index = self._batch_bytes - HEADER, self.partition_count, 0
+        limit, count, index = self.batch_bytes - HEADER, self.partition_count, 0
         while True:
             keyless = self._keyless_partition
             index, size = scanner.fill(records, index, batches, limit, now_ms, keyless, count)
@@ -191,7 +203,7 @@ class Producer:
         batches = self._batches.setdefault(partition, deque())
         if not batches or not isinstance(last := batches[-1], _NewBatch):
             batches.append(last := _NewBatch(self.codec))
-        limit = self._batch_bytes - HEADER
+        limit = self.batch_bytes - HEADER
         while not (size := scanner.append(last, limit, timestamp_ms, key, value, headers)):
             batches.append(last := _NewBatch(self.codec))
             self._keyless_partition = self._any_partition()
@@ -204,7 +216,7 @@ class Producer:
         last = batches[-1] if batches else None
         if (
             not isinstance(last, _NewBatch)
-            or last.size_bytes + RECORD_BEGINNING + len(content) > self._batch_bytes
+            or last.size_bytes + RECORD_BEGINNING + len(content) > self.batch_bytes
         ):
             last = _NewBatch(self.codec)
             batches.append(last)

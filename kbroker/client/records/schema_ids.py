@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from collections import Counter
 from itertools import pairwise
 from typing import Final
 
@@ -9,6 +11,8 @@ from typing import Final
 ID_BYTES: Final = 5
 GUID_BYTES: Final = 17
 HEADER_SUFFIX: Final = "_schema_id"
+NEIGHBOURS_MIN: Final = 8  # binary keys or values, before they count as evidence
+_CONTROL_BYTES: Final = re.compile(b"[\0-\x08\x0e-\x1a]")
 
 
 def schema_header_name(part: str) -> str:
@@ -32,8 +36,30 @@ def is_any_framed(contents: list[bytes | None]) -> bool:
 
 
 def may_be_number(content: bytes) -> bool:
-    """Return True if bytes that begin like a schema id may as well be a 64-bit number or a UUID."""
-    return len(content) in (8, 16)
+    """Return True if bytes that begin like a schema id may as well be big-endian numbers.
+
+    That is a number of 64 bits, or one of 32 or 64 bits that is followed by another, such as a
+    window's time. Two zeros show where the second begins, since numbers are rarely that large.
+    """
+    size = len(content)
+    if size % 4 or size < 8:
+        return False
+    is_uuid = size == 16 and any(content[2:4]) and content[8] >> 6 == 2  # the variant of RFC 9562
+    return size == 8 or is_uuid or b"\0\0" in (content[4:6], size >= 16 and content[8:10])
+
+
+def chance_ids(neighbours: list[bytes]) -> set[int]:
+    """Return the ids that some of a topic's keys or values begin with only by chance.
+
+    Records with a schema share a few ids. So an id that occurs once is none, if most of the binary
+    neighbours share no id either.
+    """
+    binary = list(filter(_CONTROL_BYTES.search, neighbours))
+    counts = Counter(each for each in map(schema_id_in, binary) if isinstance(each, int) and each)
+    shared_count = sum(count for count in counts.values() if count > 1)
+    if len(binary) < NEIGHBOURS_MIN or 2 * shared_count >= len(binary):
+        return set()
+    return {each for each, count in counts.items() if count == 1}
 
 
 def schema_id_in(content: bytes) -> int | str | None:

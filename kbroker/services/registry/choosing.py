@@ -6,6 +6,8 @@ prints, or else by trying the versions of its topic's subject. Bytes keep their 
 subject has it, and the record is refused if the evidence points two ways.
 
 If no schema fits, decoded JSON is refused, and bytes are stored unchanged with a warning.
+Without `keeps_misfits`, that holds only for a broken record, whose id is known from its topic's
+subject or from other records: any other id would later be decoded with whichever schema gets it.
 """
 
 from __future__ import annotations
@@ -58,6 +60,10 @@ class Catalogue(NamedTuple):
     is_remote: bool = False  # so that it takes too long to try every subject
 
 
+class Misfit(InvalidArgument):
+    """Exported bytes fit no schema here."""
+
+
 class _Schema(NamedTuple):
     name: SchemaName
     id: int | str
@@ -94,6 +100,8 @@ class Chooser:
         self._find = lru_cache(SCHEMAS_MAX)(self._find_schema)
         self._misspelled = lru_cache(SUBJECTS_MAX)(self._find_misspelled)
         self._confirmed: Counter[object] = Counter()
+        self._fitted: set[object] = set()  # the exported ids that have had a fitting record
+        self.keeps_misfits = True
 
     def choose(self, record: GivenRecord) -> GivenRecord:
         """Return the record with each part as bytes, or naming its schema. Blocks.
@@ -175,6 +183,7 @@ class Chooser:
                     f"{self._name_subject(part, chosen.schema.name.subject)}.",
                 )
             self._note_partial(part, chosen)
+            self._fitted.add(kind)
             return chosen.schema.id
         if best and kept and not is_own and kept.is_exact == best[0].is_exact:
             raise self._refusal(
@@ -187,7 +196,10 @@ class Chooser:
         rivals = best if is_own and kept else _best(self._other_schemas(), part, payload)
         if kept is None or (rivals and kept.is_exact < rivals[0].is_exact):
             fitting = [each for each in rivals if each.is_exact]
-            self._report_misfit(part, own, fitting, kept, is_taken=given is not None)
+            is_known = is_own or kind in self._fitted
+            self._report_misfit(
+                part, own, fitting, kept, is_taken=given is not None, is_known=is_known
+            )
         else:
             if kept.is_partial and not is_named:
                 raise self._doubt(part, kept, "has fields which that schema lacks")
@@ -242,10 +254,12 @@ class Chooser:
         kept: _Reading | None,
         *,
         is_taken: bool,
+        is_known: bool,
     ) -> None:
         """Refuse a part that fits no schema of its topic, unless it may never have fitted one.
 
-        `is_taken` is True if a schema here has the part's id.
+        `is_taken` is True if a schema here has the part's id, and `is_known` if that id is its
+        subject's, or other records with it have fitted.
         """
         if _is_copy(part) and not own and _may_be_number(part):
             return
@@ -266,6 +280,10 @@ class Chooser:
         error = self._refusal(part, problem)
         if not _is_copy(part) or (fitting and is_taken):
             raise error
+        if not (self.keeps_misfits or is_known or _may_be_number(part)):
+            raise Misfit(
+                str(error) if fitting else f"{error} To keep the id, {self._keep_ids(part)}."
+            )
         # A topic may have broken records, or binary ones that only begin like an id.
         kind = (part.subjects, part.schema) if own else part.subjects
         self._notes.add(kind, f"{error} It is stored unchanged.")

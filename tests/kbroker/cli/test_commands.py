@@ -9,9 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.cli.shared.streams.line_input import LINE_BYTES_MAX, READ_BYTES
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from tests.kit.signals import IS_WINDOWS
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -166,77 +164,6 @@ def test_a_failed_command_prints_one_error_line(
     assert error.startswith("kbroker: ")
     assert sentence in error
     assert error.count("\n") == 1
-
-
-@pytest.mark.parametrize(
-    ("words", "good", "bad", "sentence"),
-    [
-        (("--key-separator", ":"), "a:b", "c", "Line 3 does not contain the key separator ':'."),
-        (("--json",), '{"value": "v"}', "x", "Line 3 is not JSON: "),
-        (("--json",), '{"value": "v"}', "{", "Line 3 begins a value that is not JSON: "),
-        (("--json",), '{"value": "v"}', '{"key": "k"}', "Line 3 is not a record: "),
-        (
-            ("--json",),
-            '{"value": "v"}',
-            '{"value": "v", "partition": 9}',
-            "Line 3: there is no partition 9. ",
-        ),
-        pytest.param(
-            (),
-            "v",
-            "x" * (LINE_BYTES_MAX + READ_BYTES),
-            f"Line 3 is longer than {LINE_BYTES_MAX} bytes.",
-            marks=pytest.mark.slow,
-        ),
-    ],
-)
-def test_produce_sends_the_records_before_an_invalid_line(
-    terminal: Terminal, words: tuple[str, ...], good: str, bad: str, sentence: str, tmp_path: Path
-) -> None:
-    (file := tmp_path / "lines").write_text(f"{good}\n{good}\n{bad}\n{good}\n", "utf-8")
-    topic = f"before-{tmp_path.name}"
-    terminal.run("topics", "create", topic)
-    error = terminal.run("produce", topic, "--file", str(file), *words, status=1)
-    assert error.startswith(f"kbroker: {sentence}")
-    assert error.endswith(" Before that, 2 records were sent.\n")
-    out = terminal.run("consume", topic, "--from-beginning", "--until-end")
-    assert out.count("\n") == 2
-
-
-@pytest.mark.parametrize("words", [("--key-separator", ":"), ("--json",)])
-def test_produce_names_an_invalid_line_that_comes_after_several_chunks(
-    terminal: Terminal, words: tuple[str, ...], tmp_path: Path
-) -> None:
-    good = json.dumps({"value": "v" * 200}) + "\n"
-    count = 2 * READ_BYTES // len(good) + 10
-    (file := tmp_path / "lines").write_text(f"{good * count}bad\n{good}", "utf-8")
-    error = terminal.run("produce", f"late-{tmp_path.name}", "--file", str(file), *words, status=1)
-    assert f"kbroker: Line {count + 1} " in error
-    assert error.endswith(f" Before that, {count} records were sent.\n")
-
-
-def test_produce_reports_a_read_error_with_the_number_of_records_sent(
-    terminal: Terminal, tmp_path: Path
-) -> None:
-    terminal.run("topics", "create", "unread")
-    error = terminal.run("produce", "unread", "--file", str(tmp_path), status=1)
-    # Windows does not even open a directory.
-    why = "Permission denied" if IS_WINDOWS else "Is a directory. Before that, 0 records were sent"
-    assert error == f"kbroker: --file {tmp_path}: {why}.\n"
-
-
-def test_produce_still_writes_to_other_partitions_when_one_rejects_a_record(
-    terminal: Terminal, tmp_path: Path
-) -> None:
-    terminal.run("topics", "create", "refusing:2:max.message.bytes=70000")
-    lines = [(0, "first"), (1, "x" * 80_000), (0, "y" * 60_000), (0, "z" * 60_000), (1, "last")]
-    text = "".join(json.dumps({"value": v, "partition": p}) + "\n" for p, v in lines)
-    (file := tmp_path / "lines").write_text(text, "utf-8")
-    error = terminal.run("produce", "refusing", "--json", "--file", str(file), status=1)
-    assert error.startswith("kbroker: Partition refusing-1 rejected the records: ")
-    words = ("consume", "refusing", "--from-beginning", "--until-end", "--partition")
-    assert [len(line) for line in terminal.run(*words, "0").split()] == [5, 60_000, 60_000]
-    assert terminal.run(*words, "1") == ""
 
 
 def test_consume_stops_at_the_log_end_or_at_a_given_time(terminal: Terminal) -> None:

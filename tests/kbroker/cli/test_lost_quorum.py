@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from kbroker.cli.cluster.status import look
-from kbroker.cli.produce import start_producer, warn_of_lost_quorum
+from kbroker.cli.produce.destination import start_producer, warn_of_lost_quorum
 from kbroker.cli.shared.remote import explaining_failure
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.records.producer import Producer

@@ -445,7 +445,7 @@ def test_help_fails_cleanly_if_stdout_is_unwritable(leaf: str, table: Table) -> 
 
 @pytest.mark.full
 def test_produce_handles_closed_endless_and_empty_standard_input(table: Table) -> None:
-    sent = "Before that, 0 records were sent.\n"
+    sent = "Nothing was sent.\n"
     wanted = {
         CLOSED: Ended(ERROR, "", f"kbroker: Standard input: Bad file descriptor. {sent}"),
         # Reading /dev/full gives endless zero bytes.
@@ -500,7 +500,7 @@ def test_a_fresh_interpreter_exits_with_the_right_status_with_unusable_streams(
         f"{command} nope 2>/dev/full": "1",
         f"{command} nope >/dev/full 2>&1": "1",
         f"{command} produce orders <&-": (
-            "kbroker: Standard input: Bad file descriptor. Before that, 0 records were sent.\n1"
+            "kbroker: Standard input: Bad file descriptor. Nothing was sent.\n1"
         ),
         f"{command} produce orders </dev/null >&- 2>&-": "0",
         # The command of `kbroker run` inherits the original streams.

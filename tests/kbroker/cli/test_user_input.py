@@ -77,7 +77,7 @@ def test_produce_handles_blank_lines_binary_input_and_encodings(
 def test_a_produce_error_counts_blank_lines_in_its_line_number(terminal, topic):
     error = terminal.run("produce", topic, "--key-separator=:", typed="k:v\n\nx\n", status=1)
     assert "Line 3 " in error
-    assert error.endswith("Before that, 1 record was sent.\n")
+    assert " 1 record was stored. " in error
 
 
 @pytest.mark.parametrize("encoding", MARKED)

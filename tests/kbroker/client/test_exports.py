@@ -30,6 +30,7 @@ SPARK = {"key": "k", "topic": "t", "partition": 0, "offset": 3, "timestamp": ISO
 SPARK |= {"timestampType": 0}
 WHOLE = {"topic": "t", "key": "k", "value": "v", "timestamp": AT}
 TOMBSTONE = {"missing_value": "tombstone"}
+KCL = {"topic": "t", "partition": 0, "offset": 3, "timestamp": AT, "leader_epoch": 0}
 KAF = {"key": "", "offset": 3, "partition": 0, "timestamp": ISO}
 PROTOBUF = "\0\0\0\0\1\0\x08\x01\x12\x07\n\x05a\ufffdb"  # a string in a nested message
 FIXED = "\0\0\0\0\1\2\2\t~~~~~~~~\x15~~~~\x1a\x03\ufffd"  # a message index, and fixed-size numbers
@@ -87,6 +88,17 @@ EXPORTS = [
         RPK | {"key": "k", "value": "v", "headers": [{"key": "a", "value": v} for v in "12"]},
         (b"k", b"v", [("a", b"1"), ("a", b"2")]),
     ),
+    (KCL | {"key_base64": "AAAAAAAAAMg=", "value": "{}"}, ((200).to_bytes(8), b"{}", [])),
+    (
+        KCL
+        | {"key": None, "value_base64": "/w==", "headers": [{"key": "a", "value_base64": "/g=="}]},
+        (None, b"\xff", [("a", b"\xfe")]),
+    ),
+    (KCL | {"key": "k", "key_base64": "", "value": "v"}, (b"k", b"v", [])),
+    (b'{"topic":"t","timestamp":2085393600.123000000,"value":"v"}', (None, b"v", [])),
+    (b'{"topic":"t","timestamp":2085393600.123000000,"value":{}}', (None, b"{}", [])),
+    (WHOLE | {"timestamp": float(AT)}, (b"k", b"v", [])),
+    (WHOLE | {"headers": [{"key": "a", "stringValue": "1"}]}, (b"k", b"v", [("a", b"1")])),
     (RPK | TOMBSTONE, (None, None, [])),
     (RPK | {"missing_value": "empty"}, (None, b"", [])),
     (KAF | {"topic": "t", "payload": ""} | TOMBSTONE, (None, None, [])),
@@ -235,11 +247,11 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
     found = [(r.key, r.value, r.headers, r.timestamp) for r in kafka.records("t")]
     assert found == [(*expected, AT) for _, expected in EXPORTS]
     warnings = [
-        "Topic 't' did not exist",
         "the header 'a' has no value",
         "kafka-ui saves the text that it shows",
         "--output json-each-row keeps them",
         "the value may differ from the record's",
+        "Topic 't' did not exist",
     ]
     for line, warning in zip(capfd.readouterr().err.splitlines(), warnings, strict=True):
         assert warning in line
@@ -268,6 +280,11 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
         (SPARK | {"value": "eyJpZCI6NzB9"}, "is probably base64"),
         (SPARK | {"value": {"type": "Buffer", "data": [1]}}, "a Buffer of Node.js"),
         (RPK | {"value": "\ufffd", "key_subject": "s"}, "Export it with kcat -J"),
+        (KCL | {"key_base64": "!", "value": "v"}, "key_base64 is not valid base64"),
+        (KCL | {"key": None, "keyHex": "00", "value": "v"}, "'keyHex' may hold the key"),
+        (KCL | {"message_key": 7, "value": "v"}, "'message_key' may hold the key"),
+        (SPARK | {"raw_value": "00"} | TOMBSTONE, "'raw_value' may hold the value"),
+        (WHOLE | {"timestamp": 1.5}, "must be a whole number"),
         (RPK | {"value_size": 3}, "without --meta-only"),
         (SAVED | {"Key": "\ufffd"} | TOMBSTONE, "Export it with kcat -J"),
         (api("Fallback", "\ufffd", 1), "valueSerde=Base64"),
@@ -372,6 +389,7 @@ def test_a_record_that_cannot_be_restored_is_refused_with_its_line_and_a_fix(
             ]
         ),
         ({"offset": 0, "payload": "v", "ts": AT, "timestamp": ISO}, b"v", "ignored: ts."),
+        (KCL | {"value": "v", "key_size": -1, "monkey": "x"}, b"v", "ignored: key_size, monkey."),
         (kafkactl("0A0B0C"), b"0A0B0C", "If it is hex"),
         (RPK | {"value": "v", "size": 1, "checksum": 5}, b"v", "ignored: size, checksum."),
         ({"offset": 0, "value": "v", "exceededFields": ""}, b"v", "ignored: exceededFields."),
@@ -495,6 +513,52 @@ def test_a_records_own_encoding_wins_over_that_of_its_topic_or_the_option(
 def test_a_key_that_produce_replaces_is_no_reason_to_refuse_a_record(produce, shared, key):
     assert produce(kafkactl("v", Key=key), "--key=new") == (0, "")
     assert shared.records("t")[-1].key == b"new"
+
+
+@pytest.mark.parametrize(
+    ("export", "option"),
+    [
+        (WHOLE | {"timestamp": "yesterday"}, "--timestamp=now"),
+        ({"offset": 0, "ts": "yesterday", "payload": "v"}, "--timestamp=now"),
+        (WHOLE | {"partition": -1}, "--partition=0"),
+        (WHOLE | {"partition": "t-0"}, "--repartition"),
+        (KCL | {"key_base64": "!", "value": "v"}, "--key=new"),
+        (KCL | {"key_hex": "00", "value": "v"}, "--key=new"),
+        (console(wrapped("v", "text", 1), key=sizeless("", "json")), "--key=new"),
+    ],
+)
+def test_a_field_that_an_option_replaces_is_not_refused(produce, shared, export, option):
+    assert produce(export)[0] == 1
+    assert produce(export, option) == (0, "")
+    assert shared.records("t")[-1].value == b"v"
+
+
+def from_kcat(key, value=b"v"):
+    fields = {"topic": "t", "offset": 0, "ts": AT}
+    fields |= {"key": key.decode(errors="surrogateescape"), "payload": value.decode()}
+    return json.dumps(fields, ensure_ascii=False).encode(errors="surrogateescape")
+
+
+@pytest.mark.parametrize(
+    ("keys", "is_stored"),
+    [
+        ([(1).to_bytes(4) + AT.to_bytes(8)], True),  # windowed
+        ([(10**9).to_bytes(8) + AT.to_bytes(8)], True),
+        ([n.to_bytes(4) + b"name" * 2 for n in range(1, 20)], True),
+        ([b"\0\0\0\0\7\2k", *(b"\2%d" % n for n in range(20))], True),
+        ([b"\0\0\0\0\7\2k", *(b"text %d" % n for n in range(20))], False),
+        ([b"\0\0\0\0\7\x14" + b"k" * 10], False),  # as long as a UUID
+        ([b"\0\0\0\1\0\x0csix ch"], False),  # the id 256, and as long as a windowed key
+        ([b"\0\0\0\0\7\2%c" % n for n in range(20)], False),
+    ],
+)
+def test_a_leading_zero_is_a_schema_id_only_if_the_rest_and_the_neighbours_fit_one(
+    produce, shared, keys, is_stored
+):
+    before = len(shared.records("t"))
+    status, error = produce(b"\n".join(map(from_kcat, keys)))
+    assert (status, "exported with the schema id" in error) == (not is_stored,) * 2
+    assert [each.key for each in shared.records("t")[before:]] == (keys if is_stored else [])
 
 
 def test_a_wrong_form_is_refused_at_the_line_of_its_topic(tmp_path):

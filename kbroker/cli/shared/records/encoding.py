@@ -1,17 +1,16 @@
-"""The options of `produce` for schemas, and the records that wait for the end of its input.
+"""The options of `produce` for schemas, and the encoding of its records.
 
 If `produce --json` is given no registry, it looks for a topic's subject in the cluster's topic
 `_schemas`, and refuses an object or a list if the subject is there. It refuses an exported schema
-id too, unless the export is of this cluster.
+id that no registry can check too, unless the export is of this cluster.
 """
 
 from __future__ import annotations
 
-import marshal
 import time
 from contextlib import contextmanager, suppress
 from functools import partial, reduce
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 import trio
 
@@ -23,7 +22,6 @@ from kbroker.client.record_json.forms import (
     Form,
     GivenRecord,
     SchemaContext,
-    given_record,
     is_exported,
     is_json,
     json_parts,
@@ -31,7 +29,7 @@ from kbroker.client.record_json.forms import (
     without_schema,
 )
 from kbroker.client.records.reading import Isolation, Reader
-from kbroker.client.records.schema_ids import may_be_number
+from kbroker.client.records.schema_ids import schema_id_in
 from kbroker.common.inputs import UserError
 from kbroker.services.registry import SCHEMAS_TOPIC
 
@@ -40,16 +38,13 @@ from .decoding import add_registry_url, connect_registry, registry_url
 if TYPE_CHECKING:
     import argparse
     from collections.abc import Callable, Iterator
-    from typing import IO
 
     from kbroker.client.cluster import Cluster
-    from kbroker.client.record_json.forms import JsonPart
     from kbroker.client.record_json.notes import Notes
     from kbroker.services.registry.choosing import Chooser
 
     _Encode = Callable[[GivenRecord], GivenRecord]
 
-HELD_IN_MEMORY_BYTES: Final = 16 << 20  # more goes to a temporary file
 PAUSE_S: Final = 0.1
 LOOKUP_S: Final = 10.0  # to read the cluster's own subjects, or the original of an exported record
 _IMPLIES: Final = "implies --encode, unless --json or a subject is given"
@@ -99,11 +94,6 @@ def add_encode(parser: argparse.ArgumentParser) -> None:
         help="with --json: do not check the schema ids of exported records against the registry",
     )
     add_registry_url(parser, _IMPLIES)
-    parser.add_argument(
-        "--stream",
-        action="store_true",
-        help="send records with a schema as they arrive (default: once all of them are valid)",
-    )
 
 
 def schema_context(arguments: argparse.Namespace) -> SchemaContext:
@@ -126,44 +116,76 @@ class Encoder:
         self._notes = notes
         self._connected: tuple[Chooser, _Encode] | None = None
         self._worked_s = 0.0
-        self._has_failed = False
+        self._context = schema_context(arguments)
+        self._keeps_misfits = False
         self._subjects: set[str] | None = None
-        self.is_own_export = False  # `check_schema_id` has found a record's original here
+        self.is_own_export = False  # `choose` has found a record's original here
 
     @property
     def has_no_subjects(self) -> bool:
-        """Whether `check_plain` has found that it has nothing to refuse."""
+        """Whether `choose` has found that it has nothing to refuse."""
         return self._subjects == set()
 
-    def choose(self, record: GivenRecord) -> GivenRecord:
-        """Settle which parts have which schema. Blocks. Raises UserError, which names the line."""
-        parts = record.unencoded
-        if all(each.form is Form.NAMED for each in parts):
-            return record
-        # Text and binary numbers need no registry, so they go on if the check cannot be made.
-        is_copy = all(each.form is Form.TEXT or _is_number(each) for each in parts)
-        if not (is_copy and self._has_failed):
-            from kbroker.harness.control.errors import InvalidArgument
+    def choose(
+        self,
+        fields: dict[str, Any],
+        record: GivenRecord,
+        where: str,
+        cluster: Cluster,
+        chance_ids: Callable[[str], set[int]],
+    ) -> GivenRecord:
+        """Settle which parts of a parsed record have which schema.
 
-            try:
-                return self._connect()[0].choose(record)
-            except UserError as error:
-                if isinstance(error, InvalidArgument):
-                    raise
-                if not is_copy:
-                    if all(each.form.is_bytes for each in parts):
-                        hint = "To keep the schema ids without a check, add --keep-schema-ids."
-                        raise UserError(f"{error} {hint}") from error
-                    raise
-                self._has_failed = True
-                self._notes.add("registry", f"{error} Records are stored without a check.")
-        return reduce(without_schema, parts, record)
+        `chance_ids` gives the ids that keys or values only seem to have. Blocks, and must run in a
+        Trio thread. Raises UserError, which names the line.
+        """
+
+        def is_chance(name: str, content: object) -> bool:
+            is_framed = isinstance(content, bytes) and content.startswith(b"\0")
+            return is_framed and schema_id_in(cast(bytes, content)) in chance_ids(name)
+
+        if not self._context.has_registry:
+            self._check_plain(fields, record, where, cluster)
+            keeps_ids = fields.get("keep_schema_ids", self._context.keeps_ids) is True
+            if not (keeps_ids or self.is_own_export) and is_exported(fields):
+                self._check_schema_id(fields, record, where, cluster, is_chance)
+        for part in record.unencoded:
+            is_copy = part.form is Form.FRAMED and part.schema.subject is None
+            if is_copy and is_chance(part.name, part.content):
+                record = without_schema(record, part)
+        if all(each.form is Form.NAMED for each in record.unencoded):
+            return record
+        return self._ask_registry(fields, record, cluster)
+
+    def _ask_registry(
+        self, fields: dict[str, Any], record: GivenRecord, cluster: Cluster
+    ) -> GivenRecord:
+        from kbroker.harness.control.errors import InvalidArgument
+
+        chooser = self._connect()[0]
+        from kbroker.services.registry.choosing import Misfit  # now known to be installed
+
+        chooser.keeps_misfits = self._keeps_misfits
+        try:
+            return chooser.choose(record)
+        except Misfit:
+            as_given = reduce(without_schema, record.unencoded, record)
+            if not trio.from_thread.run(_has_original, cluster, fields, as_given):
+                raise
+        except UserError as error:
+            is_copy = all(each.form is Form.FRAMED for each in record.unencoded)
+            if isinstance(error, InvalidArgument) or not is_copy:
+                raise
+            hint = "To keep the schema ids without a check, add --keep-schema-ids."
+            raise UserError(f"{error} {hint}") from error
+        self._keeps_misfits = True  # the cluster has them already
+        return self._ask_registry(fields, record, cluster)
 
     def encode(self, record: GivenRecord) -> GivenRecord:
         """Return the record as bytes. Blocks. Raises UserError, which names the line."""
         return self._connect()[1](record)
 
-    def check_plain(
+    def _check_plain(
         self, fields: dict[str, Any], record: GivenRecord, where: str, cluster: Cluster
     ) -> None:
         """Raise UserError for JSON that the cluster's own registry has a subject for.
@@ -191,14 +213,23 @@ class Encoder:
                     problem += " To store plain JSON, give it as a string."
                 raise UserError(problem)
 
-    def check_schema_id(
-        self, fields: dict[str, Any], record: GivenRecord, where: str, cluster: Cluster
+    def _check_schema_id(
+        self,
+        fields: dict[str, Any],
+        record: GivenRecord,
+        where: str,
+        cluster: Cluster,
+        is_chance: Callable[[str, object], bool],
     ) -> None:
         """Raise UserError for an exported schema id, unless the export is of this cluster.
 
-        The first record with an id decides for the input. Blocks, and must run in a Trio thread.
+        The first record with an id decides for the input.
         """
-        if self.is_own_export or not is_exported(fields) or not (found := likely_schema_id(record)):
+        if not likely_schema_id(record):
+            return
+        key = None if is_chance("key", record.key) else record.key
+        value = None if is_chance("value", record.value) else record.value
+        if not (found := likely_schema_id(record._replace(key=key, value=value))):
             return
         self.is_own_export = trio.from_thread.run(_has_original, cluster, fields, record)
         if not self.is_own_export:
@@ -252,70 +283,22 @@ class Encoder:
         return self._connected
 
 
-class Held:
-    """Encoded records that are not sent yet. Its methods raise UserError if the disk fails."""
-
-    def __init__(self) -> None:
-        self._file: IO[bytes] | None = None
-        self._sizes: list[int] = []
-
-    def __bool__(self) -> bool:
-        return bool(self._sizes)
-
-    def add(self, records: list[GivenRecord]) -> None:
-        from tempfile import SpooledTemporaryFile
-
-        # The file outlives this call, and `close` closes it.
-        self._file = self._file or SpooledTemporaryFile(HELD_IN_MEMORY_BYTES)  # noqa: SIM115
-        try:
-            self._sizes.append(self._file.write(marshal.dumps(list(map(tuple, records)))))
-        except OSError as error:
-            raise _failure(error) from error
-
-    def chunks(self) -> Iterator[list[GivenRecord]]:
-        """Yield the records as they were added."""
-        if self._file is None:
-            return
-        try:
-            self._file.seek(0)
-            for size in self._sizes:
-                yield list(map(given_record, marshal.loads(self._file.read(size))))
-        except OSError as error:
-            raise _failure(error) from error
-
-    def close(self) -> None:
-        if self._file is not None:
-            self._file.close()
-
-
 def advise_option(topic: str, name: str, value: object) -> str:
     option = f"--{name.replace('_', '-')}"
     return f"add {option}" if value is True else f"add {option} {value}"
 
 
-def _is_number(part: JsonPart) -> bool:
-    """Return True for exported bytes that may only begin like a schema id."""
-    is_copy = part.form is Form.FRAMED and not part.schema.subject
-    return is_copy and isinstance(part.content, bytes) and may_be_number(part.content)
-
-
 async def _has_original(cluster: Cluster, fields: dict[str, Any], record: GivenRecord) -> bool:
     """Return True if the cluster has an exported record at the offset that the export names."""
-    topic, partition, offset = fields.get("topic"), record.partition, fields.get("offset")
-    if not (isinstance(topic, str) and partition is not None and isinstance(offset, int)):
+    topic, partition, offset = map(fields.get, ("topic", "partition", "offset"))
+    if not (isinstance(topic, str) and isinstance(partition, int) and isinstance(offset, int)):
         return False
     # The caller refuses a record whose original cannot be read, and says how to go on.
     with trio.move_on_after(LOOKUP_S), suppress(ClientError):
         is_possible = 0 <= offset < 2**63 and await cluster.has_topic(topic)
-        if is_possible and partition < len((await cluster.topic(topic)).partitions):
+        if is_possible and 0 <= partition < len((await cluster.topic(topic)).partitions):
             reader = Reader(cluster, {(topic, partition): offset}, Isolation.READ_UNCOMMITTED)
             for first, *_ in await reader.read(0):
                 found = first.offset, first.key, first.value, list(first.headers)
                 return found == (offset, record.key, record.value, list(record.headers))
     return False
-
-
-def _failure(error: OSError) -> UserError:
-    return UserError(
-        f"Cannot keep the records in a temporary file: {error.strerror}. Use --stream."
-    )

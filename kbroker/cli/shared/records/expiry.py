@@ -7,7 +7,6 @@ a record that is past the retention is refused, and one that is close to it caus
 from __future__ import annotations
 
 import sys
-from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -18,10 +17,7 @@ from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from kbroker.client.cluster import Cluster
-    from kbroker.client.record_json.forms import GivenRecord
 
 DESCRIBE_S: Final = 5.0
 DEFAULT_RETENTION_MS: Final = 7 * 86_400_000  # Kafka's, assumed if the topic's cannot be read
@@ -41,13 +37,10 @@ class Expiry:
         self._reason = ""
         self._has_warned = False
 
-    async def check(self, records: Iterable[GivenRecord]) -> None:
-        """Prepare the topic for these records. Raises UserError."""
-        if self._is_done:
-            return
+    async def check(self, oldest_ms: int | None) -> None:
+        """Prepare the topic for records from this timestamp on. Raises UserError."""
         now = now_ms()
-        times = set(map(attrgetter("timestamp_ms"), records)) - {None}
-        if (age_ms := now - min(times, default=now)) <= 0:
+        if self._is_done or oldest_ms is None or (age_ms := now - oldest_ms) <= 0:
             return
         from kbroker.client.admin.retention import expires_soon  # most inputs have no timestamps
 

@@ -32,6 +32,8 @@ class Source:
         except OSError as error:
             raise self._failure(error) from error
         self.is_terminal = os.isatty(self._descriptor)
+        self._read_bytes = 0
+        self._left_bytes: int | None = None  # of a second reading
 
     @property
     def size_bytes(self) -> int | None:
@@ -39,12 +41,28 @@ class Source:
         found = os.fstat(self._descriptor)
         return found.st_size if stat.S_ISREG(found.st_mode) else None
 
+    def rewind(self) -> None:
+        """Read the same part of a regular file again, without what was appended since."""
+        os.lseek(self._descriptor, -self._read_bytes, os.SEEK_CUR)
+        self._left_bytes = self._read_bytes
+
     def read_some(self) -> bytes:
         """Read the available input, waiting for at least one byte. Returns b"" at the end.
 
         A typed line is returned at once. A pipe yields only 64 KiB per read, so reading continues
         while more is ready. Raises UserError if reading fails.
         """
+        data = self._read_available()
+        self._read_bytes += len(data)
+        if self._left_bytes is None:
+            return data
+        if self._left_bytes and not data:
+            raise UserError(f"{self._name} has become shorter since it was checked.")
+        data = data[: self._left_bytes]
+        self._left_bytes -= len(data)
+        return data
+
+    def _read_available(self) -> bytes:
         try:
             data = streams.read(self._descriptor, READ_BYTES)
         except OSError as error:
@@ -71,12 +89,13 @@ class Source:
 class LineSplitter:
     """Splits chunks of input into lines, and keeps an incomplete line for the next chunk."""
 
-    def __init__(self, arguments: argparse.Namespace) -> None:
+    def __init__(self, arguments: argparse.Namespace, *, warns: bool = True) -> None:
         self._transcoder = (
             None if arguments.binary else Transcoder(arguments.encoding, arguments.file)
         )
         self._is_binary: bool = arguments.binary
-        self._expects_text = arguments.file is not None and not (arguments.binary or arguments.json)
+        is_text_file = arguments.file is not None and not (arguments.binary or arguments.json)
+        self._expects_text = warns and is_text_file
         self._pending = bytearray()
         self.count = 0  # of the lines that it has returned
 

@@ -31,9 +31,8 @@ class Transcoder:
     def __init__(self, encoding: str | None, path: str | None = None) -> None:
         self._name = "Standard input" if path is None else f"--file {path}"
         self._encoding = encoding
-        self._decoder = (
-            codecs.getincrementaldecoder(encoding)() if encoding else text_decoder(_UNCHANGED)
-        )
+        self._named = codecs.getincrementaldecoder(encoding)() if encoding else None
+        self._decoder = text_decoder(_UNCHANGED)
         self._size = 0
         self._has_begun = False
         self._is_unchanged = False
@@ -43,13 +42,13 @@ class Transcoder:
         if self._is_unchanged:
             return chunk
         try:
-            return self._by_option(chunk) if self._encoding else self._by_mark(chunk)
+            return self._by_option(self._named, chunk) if self._named else self._by_mark(chunk)
         except UnicodeError:
             name = self._encoding or self._decoder.encoding.name
             raise self._refusal(f"is not valid {name}") from None
 
-    def _by_option(self, chunk: bytes) -> bytes:
-        text: str = self._decoder.decode(chunk, final=not chunk)
+    def _by_option(self, decoder: codecs.IncrementalDecoder, chunk: bytes) -> bytes:
+        text = decoder.decode(chunk, final=not chunk)
         if text and not self._has_begun:
             self._has_begun, text = True, text.removeprefix("\ufeff")
         return text.encode()

@@ -13,6 +13,7 @@ from kbroker.common.inputs import UserError
 from kbroker.storage.record.scanning import scanner
 
 from . import commands, kafka_ui, redpanda_console
+from .field_names import with_named_encodings
 from .source import ENCODINGS, MISSING_VALUES, PARTS, TOOL_FIELD, Fields, Source, Tool
 
 if TYPE_CHECKING:
@@ -48,6 +49,7 @@ def convert(
     if not fields.keys().isdisjoint(FORM_FIELDS):
         fields = {name: each for name, each in fields.items() if name not in FORM_FIELDS}
     source = Source(where, topic, named, notes)
+    fields = with_named_encodings(fields, source)
     tool = Tool(named[TOOL_FIELD]) if TOOL_FIELD in named else tool_of(fields)
     if tool is None:
         redpanda_console.note_wrapper(fields, source)

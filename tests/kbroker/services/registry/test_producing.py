@@ -28,6 +28,7 @@ WRONG = json.dumps(ORDERS["avro"] | {"price": "0.001"})
 def served(tmp_path_factory):
     seed = write_seed(tmp_path_factory.mktemp("shop"), [*SCHEMA_LINES, KEY_SCHEMA, *MORE_SCHEMAS])
     topics = ["no-subject", "copy", "binary8", "binary12", "free", "open"]
+    topics += ["bills", "same", "doubtful", "late", "short", "early", "java", "full", "foreign"]
     with testing.broker(topics=topics, seed=seed, registry=True) as kafka:
         yield kafka
 
@@ -149,6 +150,35 @@ def test_exported_schema_ids_that_no_registry_can_check_are_kept_only_on_request
     assert [each.value for each in served.records("blind")] == [b"\0\0\0\0\7\2k"] * 4
 
 
+@pytest.mark.parametrize("payload", [b"\2k", b"\4ab", b"\x14" + b"k" * 10])
+def test_an_exported_id_is_refused_if_the_registry_refuses_the_login(run, monkeypatch, payload):
+    def refuse(self, *_):
+        raise self._unreachable("it needs the right USER:PASSWORD")
+
+    monkeypatch.setattr(Decoder, "request", refuse)
+    lines = [json.dumps({"offset": 0, "value": bytes_json(b"\0\0\0\0\x63" + payload)})]
+    status, _, error = run("produce", "foreign", "--json", lines=lines)
+    assert (status, "USER:PASSWORD" in error, "--keep-schema-ids" in error) == (1, True, True)
+
+
+def test_an_exported_id_that_the_registry_lacks_is_kept_only_on_request(served, run):
+    lines = [json.dumps({"offset": 0, "value": "\0\0\0\0\x63\2k"})]
+    status, _, error = run("produce", "foreign", "--json", lines=lines)
+    assert (status, "schema id 99" in error, "add --keep-schema-ids" in error) == (1, True, True)
+    assert served.records("foreign") == []
+    assert run("produce", "foreign", "--json", "--keep-schema-ids", lines=lines) == (0, "", "")
+
+
+def test_a_broken_record_among_fitting_ones_is_stored_with_a_warning(served, run):
+    schema_id = Http(served.registry_url).register("broken-value", record("Count", n="int"))
+    values = [b"\0\0\0\0\x63\x0e", b"\0\0\0\0\x63broken"]
+    lines = [json.dumps({"offset": 0, "value": bytes_json(each)}) for each in values]
+    status, _, error = run("produce", "broken", "--json", lines=lines)
+    assert (status, "stored unchanged" in error) == (0, True)
+    stored = [each.value for each in served.records("broken")]
+    assert stored == [b"\0" + schema_id.to_bytes(4) + b"\x0e", values[1]]
+
+
 def test_a_copy_within_a_cluster_keeps_its_schema_ids_without_a_registry(served, run, monkeypatch):
     monkeypatch.delenv(REGISTRY_URL_VARIABLE)
     served.produce("original", [{"value": ORDERS["avro"]}] * 2, value_subject="avro-value")
@@ -165,7 +195,7 @@ def test_a_copy_within_a_cluster_keeps_its_schema_ids_without_a_registry(served,
         {"topic": ["original"]},
     ):
         foreign = [json.dumps(json.loads(lines[0]) | change)]
-        status, _, error = run("produce", "same", "--json", lines=foreign)
+        status, _, error = run("produce", "same", "--json", "--repartition", lines=foreign)
         assert (status, "--keep-schema-ids" in error) == (1, True), change
     assert run("produce", "same", "--json", lines=lines) == (0, "", "")
     assert contents(served, "same") == contents(served, "original")
@@ -183,9 +213,9 @@ def test_exported_bytes_that_are_refused_are_not_copied_unchecked(served, run):
     assert served.records("doubtful") == []
 
 
-@pytest.mark.parametrize(("size", "warning_count"), [(8, 0), (12, 1)])
+@pytest.mark.parametrize("size", [8, 12])
 def test_binary_values_that_begin_like_ids_are_copied_without_a_request_for_each(
-    served, run, monkeypatch, size, warning_count
+    served, run, monkeypatch, size
 ):
     paths, request = [], Decoder.request
 
@@ -197,8 +227,8 @@ def test_binary_values_that_begin_like_ids_are_copied_without_a_request_for_each
     values = [(1000 + each).to_bytes(5).ljust(size, b"x") for each in range(30)]
     lines = [json.dumps({"offset": 0, "value": bytes_json(each)}) for each in values]
     status, _, warnings = run("produce", f"binary{size}", "--json", lines=lines)
-    assert (status, len(warnings.splitlines())) == (0, warning_count)
-    assert sum(path.startswith("/schemas/") for path in paths) == warning_count
+    assert (status, warnings) == (0, "")
+    assert not any(path.startswith("/schemas/") for path in paths)
     assert [each.value for each in served.records(f"binary{size}")] == values
 
 
@@ -226,14 +256,14 @@ def test_lines_are_json_for_the_subjects_of_the_options(served, run):
 
 def test_nothing_is_sent_if_a_late_line_does_not_fit(served, run, monkeypatch):
     monkeypatch.setattr("kbroker.cli.shared.streams.line_input.READ_BYTES", 100)
-    monkeypatch.setattr("kbroker.cli.shared.records.encoding.HELD_IN_MEMORY_BYTES", 100)
+    monkeypatch.setattr("kbroker.cli.shared.records.held.HELD_IN_MEMORY_BYTES", 100)
     produce = "produce", "late", "--value-subject=avro-value"
     status, _, error = run(*produce, lines=[*[ORDER] * 20, WRONG])
     assert (status, served.records("late")) == (1, [])
     assert "Line 21: the value does not fit subject 'avro-value': the field price must" in error
     assert error.endswith(" Nothing was sent.\n")
 
-    assert "2 records were sent" in run(*produce, "--stream", lines=[ORDER, ORDER, WRONG])[2]
+    assert "2 records were stored" in run(*produce, "--stream", lines=[ORDER, ORDER, WRONG])[2]
     assert run(*produce, lines=[ORDER] * 20)[0] == 0
     assert len(served.records("late")) == 22
 
@@ -337,6 +367,8 @@ def test_lines_of_javas_console_consumer_need_the_option_that_the_error_names(se
 
 
 def test_a_full_disk_is_reported_and_nothing_is_sent(served, run, monkeypatch):
+    monkeypatch.setattr("kbroker.cli.shared.streams.line_input.Source.size_bytes", None)  # a pipe
+
     def write(*_):
         raise OSError(errno.ENOSPC, "No space")
 

@@ -1,0 +1,62 @@
+"""Keeps records that wait for the end of their input, in memory and then in a temporary file."""
+
+from __future__ import annotations
+
+import marshal
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.inputs import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from typing import IO
+
+    from kbroker.storage.record.scanner import New
+
+HELD_IN_MEMORY_BYTES: Final = 16 << 20
+
+
+class Held:
+    """Encoded records that are not sent yet. Its methods raise UserError if the disk fails."""
+
+    def __init__(self) -> None:
+        self._file: IO[bytes] | None = None
+        self._sizes: list[int] = []
+
+    def __bool__(self) -> bool:
+        return bool(self._sizes)
+
+    def add(self, records: list[New]) -> None:
+        """Keep records, which must be plain tuples."""
+        from tempfile import SpooledTemporaryFile
+
+        # The file outlives this call, and `close` closes it.
+        self._file = self._file or SpooledTemporaryFile(HELD_IN_MEMORY_BYTES)  # noqa: SIM115
+        try:
+            self._sizes.append(self._file.write(marshal.dumps(records)))
+            self._file.flush()
+        except OSError as error:
+            raise _failure(error) from error
+
+    def chunks(self) -> Iterator[list[New]]:
+        """Yield the records as they were added."""
+        if self._file is None:
+            return
+        try:
+            self._file.seek(0)
+            for size in self._sizes:
+                yield marshal.loads(self._file.read(size))
+        except OSError as error:
+            raise _failure(error) from error
+
+    def close(self) -> None:
+        if self._file is not None:
+            with suppress(OSError):  # it repeats a write that has failed
+                self._file.close()
+
+
+def _failure(error: OSError) -> UserError:
+    return UserError(
+        f"Cannot keep the records in a temporary file: {error.strerror}. Use --stream."
+    )
