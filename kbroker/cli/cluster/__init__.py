@@ -52,9 +52,9 @@ what a cluster does without a node:
   kill -9 $(cat cluster/node2/pid)    # or -STOP, and -CONT later
   kbroker serve --config cluster/node2/server.properties
 
-SIGTERM or Ctrl-C stops all nodes. The next start with the same --data continues the same cluster.
-It writes `server.properties` again, so --set, --rack and the listeners may differ, but the nodes
-and their ids cannot change.
+SIGTERM or Ctrl-C stops all nodes. If one takes over 15 seconds, it is killed, and the exit status
+is 1. The next start with the same --data continues the same cluster. It writes `server.properties`
+again, so --set, --rack and the listeners may differ, but the nodes and their ids cannot change.
 
 Node ids, listeners and ports
 -----------------------------

@@ -65,6 +65,7 @@ def run_cluster(
     Returns None if a signal arrives before all nodes serve clients. Also returns in each node's
     fork, with that node's exit status. Without `directory`, the data is temporary and the nodes
     are killed at the end. Raises UserError if the cluster cannot start.
+    The status is not 0 if a node had to be killed because it did not stop in time.
     The launcher enters `around` before it waits for the nodes, and leaves it after their end.
     The nodes get `variables`, and do not inherit `hidden_variables`. `later_topics` are those that
     `task` creates.
@@ -114,13 +115,13 @@ async def _run(
         release_signals()
         async with around(), trio.open_nursery() as ends:
             try:
-                if not await _start(watch, ends, signals, addresses, topics, login):
-                    return None
-                return await task(nodes, bootstrap, signals)
+                is_started = await _start(watch, ends, signals, addresses, topics, login)
+                status = await task(nodes, bootstrap, signals) if is_started else None
             finally:
                 with trio.CancelScope(shield=True):
-                    await watch.stop(last)
+                    has_stopped = await watch.stop(last)
                 ends.cancel_scope.cancel()
+    return status if has_stopped else status or 1
 
 
 async def _start(

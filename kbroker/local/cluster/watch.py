@@ -45,18 +45,22 @@ class Watch:
             if self._failure is not None:
                 raise UserError(self._failure)
 
-    async def stop(self, number: Signals) -> None:
-        """Stop all nodes with signal `number`, including those restarted externally."""
+    async def stop(self, number: Signals) -> bool:
+        """Stop all nodes with signal `number`, including those restarted externally.
+
+        Returns False if any of them had to be killed after STOP_S.
+        """
         self._is_stopping = True
         for node in self._nodes:
             node.end(number)
         with trio.move_on_after(STOP_S):
             await self._wait_gone()
-        for node in self._nodes:
-            if node.pid is not None:
-                say(f"Node {node.id} has not stopped within {STOP_S:.0f} s and is killed.")
-                node.end(SIGKILL)
+        late = [node for node in self._nodes if node.pid is not None]
+        for node in late:
+            say(f"Node {node.id} has not stopped within {STOP_S:.0f} s and is killed.")
+            node.end(SIGKILL)
         await self._wait_gone()
+        return not late
 
     async def _wait_gone(self) -> None:
         while any(node.pid is not None for node in self._nodes):

@@ -310,3 +310,14 @@ def test_the_nodes_of_a_cluster_sync_only_if_its_data_is_kept(tmp_path, is_kept)
         finally:
             launcher.terminate()
     assert noted.exists() == is_kept
+
+
+@pytest.mark.slow
+def test_a_stop_that_has_to_kill_a_node_fails(launch, monkeypatch):
+    impatient = "import kbroker.local.cluster.watch as w, runpy; w.STOP_S = 0; "
+    main = "runpy.run_module('kbroker', run_name='__main__')"
+    monkeypatch.setitem(globals(), "KBROKER", [sys.executable, "-c", impatient + main])
+    cluster = launch(nodes=1)
+    status, errors = cluster.end()
+    assert "Node 1 has not stopped within" in errors
+    assert status == 1
