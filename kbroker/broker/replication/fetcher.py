@@ -59,6 +59,8 @@ INTERRUPTED_AFTER_S: Final = 0.02
 INTERRUPTED_EVERY_S: Final = 0.25
 # A partition that waits longer for a flush or for its epochs is paused, so that others go on.
 FLUSHED_WITHIN_S: Final = 0.5
+# Replicas that are truncated, or begin a copy, at a time. Each takes one of Trio's 40 threads.
+SYNCING_MAX: Final = 32
 # Bounds on a throttle pause. The maximum lets a changed rate take effect.
 THROTTLED_S_MIN, THROTTLED_S_MAX = 0.01, 1.0
 VERSIONS: Final[Mapping[int, tuple[int, int]]] = {
@@ -97,6 +99,7 @@ class Fetcher:
         self._times_out_at = self._interrupt_at = math.inf
         self._interrupted_at = -math.inf
         self._connection: Connection | None = None
+        self._asking_offsets = trio.Lock()  # the connection takes one request at a time
         self._session_id = NO_SESSION
         self._session_epoch = EPOCH_INITIAL
         self._log_once = LogOnce(trio.current_time)
@@ -369,18 +372,18 @@ class Fetcher:
     async def _take(self, response: FetchResponse) -> None:
         turns = Turns(ordinary=0)
         flushing: dict[Key, Following] = {}
+        syncing: list[tuple[Key, PartitionData]] = []
         for topic in response.responses:
             for data in topic.partitions:
                 await turns.step()
                 key = (topic.topic_id, data.partition_index)
                 following = self._following.get(key)
-                if following is None or not following.is_asked:
-                    self._note_discarded(key, data)  # its leader or epoch has changed since
-                    continue
-                await self._take_one(key, following, data)
-                self._judge(key, following, data)
-                if following.partition.flushing:
-                    flushing[key] = following
+                if following is not None and _needs_sync(following.partition, data):
+                    syncing.append((key, data))
+                else:
+                    await self._take_part(key, data, flushing)
+        if syncing:
+            await self._take_together(syncing, flushing)
         if self.truncator.unsaved:
             await self.truncator.save_until_done()
         if self._rolling:
@@ -394,6 +397,34 @@ class Fetcher:
             if following.partition.flushing and self._following.get(key) is following:
                 # A slow disk must not delay other partitions.
                 self._pause(key, following, following.pause_s)
+
+    async def _take_part(
+        self, key: Key, data: PartitionData, flushing: dict[Key, Following]
+    ) -> None:
+        """Apply one partition's part, and add the replica to `flushing` if it needs a flush."""
+        following = self._following.get(key)
+        if following is None or not following.is_asked:
+            self._note_discarded(key, data)  # its leader or epoch has changed since
+            return
+        await self._take_one(key, following, data)
+        self._judge(key, following, data)
+        if following.partition.flushing:
+            flushing[key] = following
+
+    async def _take_together(
+        self, parts: list[tuple[Key, PartitionData]], flushing: dict[Key, Following]
+    ) -> None:
+        """Apply parts that each wait for the disk, so that their syncs overlap."""
+        left = iter(parts)
+
+        async def take_each() -> None:
+            for key, data in left:
+                await self._take_part(key, data, flushing)
+
+        async with trio.open_nursery() as nursery:
+            for _ in parts[:SYNCING_MAX]:
+                nursery.start_soon(take_each)
+                await trio.lowlevel.checkpoint()  # their first steps would make one long turn
 
     async def _wait_for_epochs(self) -> None:
         """Save the epochs of the partitions that could not roll, and have them fetched again."""
@@ -482,7 +513,7 @@ class Fetcher:
         records = memoryview(data.records or b"")  # type: ignore[arg-type]
         if not following.is_verified and may_hide_divergence(partition, data.log_start_offset):
             await self.truncator.start_over_unverified(following, data.log_start_offset)
-            await self.truncator.save_until_done()
+            await self.truncator.save_until_done([following])
             if self._following.get(key) is not following:
                 return False  # others may write to it now
         following.is_verified = True
@@ -497,7 +528,7 @@ class Fetcher:
             if begins_at < partition.log_end_offset:
                 # The leader's log starts within this batch.
                 await self.truncator.start_over(following, begins_at, now_ms)
-                await self.truncator.save_until_done()
+                await self.truncator.save_until_done([following])
                 if self._following.get(key) is not following:
                     return False  # others may write to it now
         append_fetched(partition, records, data.high_watermark, data.log_start_offset, now_ms)
@@ -525,14 +556,24 @@ class Fetcher:
         connection = self._connection
         assert connection is not None
         node_id = self._around.config.node_id
-        leader_end = await leader_offset(connection, partition, node_id, LATEST)
-        leader_start = await leader_offset(connection, partition, node_id, EARLIEST)
+        async with self._asking_offsets:
+            leader_end = await leader_offset(connection, partition, node_id, LATEST)
+            leader_start = await leader_offset(connection, partition, node_id, EARLIEST)
         if self._following.get(key) is not following:
             return False  # others may write to it now
         if leader_start <= end_offset <= leader_end:
             return False
         await self.truncator.truncate(following, min(leader_end, end_offset), leader_start)
         return True
+
+
+def _needs_sync(partition: Partition, data: PartitionData) -> bool:
+    """Return True if this part of a response will probably truncate the log, or begin its copy."""
+    return (
+        data.diverging_epoch.epoch >= 0
+        or data.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+        or (bool(data.records) and begins_copy(partition))
+    )
 
 
 def _was_misreported(partition: Partition, data: PartitionData) -> bool:

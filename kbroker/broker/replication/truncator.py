@@ -115,12 +115,15 @@ class Truncator:
                 log.error("%s is offline: %s", following.partition, error)
                 following.partition.go_offline()
 
-    async def save_until_done(self) -> None:
-        """Checkpoint the recovery points, and retry until that succeeds."""
+    async def save_until_done(self, replicas: Iterable[Following] | None = None) -> None:
+        """Checkpoint the recovery points, and retry until that succeeds.
+
+        While other truncations may be running, name the `replicas`, or those would count as saved.
+        """
         store = self._around.store
         while True:
             try:
-                await self._save(self.unsaved)
+                await self._save(self.unsaved if replicas is None else replicas)
                 return
             except DiskError as error:
                 store.report_trouble("the recovery points cannot be written", error)
@@ -166,7 +169,7 @@ class Truncator:
         with contained(f"the truncation of {following.partition}"), suspended:
             await cut.finish(error, self._around.config.replica_fetch_backoff_ms / 1000)
         self.unsaved[following] = None
-        await self.save_until_done()
+        await self.save_until_done([following])
         following.cut = None
 
     async def _save(self, replicas: Iterable[Following]) -> None:

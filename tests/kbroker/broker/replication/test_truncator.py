@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import threading
 from typing import TYPE_CHECKING
 
 import pytest
@@ -10,6 +11,7 @@ import trio
 import trio.lowlevel
 import trio.testing
 
+from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.storage.checkpoint.checkpoint_files import (
     RECOVERY_POINT_CHECKPOINT,
     read_leader_epochs,
@@ -408,3 +410,36 @@ async def test_a_verified_follower_keeps_its_producers_when_the_leader_deletes_a
         (await rig.leader.asked()).answer(starting_at(1, some(high_watermark=1)))
         assert (await rig.leader.asked()).starts == {0: 1}
         assert 9 in rig.partition.log.producers.producers
+
+
+async def test_a_truncation_that_waits_for_its_sync_does_not_delay_the_next_one(autojump_clock):
+    async with following(2) as rig:
+        records = (0, 3, 5), (3, 3, 6)
+        (await rig.leader.asked()).answer(some(*records), some(*records, index=1))
+        asked = await rig.leader.asked()
+        gates = [rig.disk.hold_syncs(f"/data/t-{index}/{0:020}.log") for index in range(2)]
+        asked.answer(diverging(5, 3), diverging(5, 3, index=1))
+        await trio.sleep(0.1)
+        ends = [rig.of(index).log_end_offset for index in range(2)]
+        for gate in gates:
+            gate.set()
+        assert ends == [3, 3]
+        assert (await rig.leader.asked()).positions == {0: (3, 5), 1: (3, 5)}
+
+
+async def test_new_replicas_of_a_compacted_topic_begin_their_copies_together(
+    autojump_clock, monkeypatch
+):
+    async with following(3, {"cleanup.policy": "compact"}) as rig:
+        barrier, synced = threading.Barrier(3, timeout=TIMEOUT_S), []
+
+        def sync_with_the_others(path):
+            if path.startswith("/data/t-"):
+                barrier.wait()
+                synced.append(path)
+
+        monkeypatch.setattr(rig.disk, "fsync_dir", sync_with_the_others)
+        for index in range(3):
+            rig.of(index).is_electable = False
+        (await rig.leader.asked()).answer(*(some((0, 1, 7), index=index) for index in range(3)))
+        assert len((await rig.leader.asked()).positions) == len(synced) == 3
