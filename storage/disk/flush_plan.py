@@ -1,13 +1,14 @@
-"""The fsyncs of one flush, which may run in a thread."""
+"""The fsyncs of one flush, which may run in a thread. They do not depend on each other."""
 
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.storage.errors import DiskError, DiskFull
 
-from .interface import syncing
+from .interface import raise_worst, syncing
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -47,30 +48,42 @@ class FlushPlan:
         self.is_done = False
 
     def run(self) -> None:
-        """Run the syncs. Raises DiskError on failure.
+        """Run the syncs together. Raises DiskError on failure.
 
         After DiskFull, including OutOfDescriptors, no sync has failed: call `flush.abandon_flush`
         and retry later. After any other error, call `Log.fail`.
         """
+        syncs = [partial(_sync, file.fsync) for file in self.files]
+        syncs += (partial(_sync, partial(self._sync_path, each)) for each in self.paths)
+        syncs += (partial(_sync, partial(self._sync_names, each)) for each in self.directories)
+        # It comes first, because it is the only call with two syncs in a row.
+        calls = syncs if self.write_epochs is None else [self._write_epochs, *syncs]
         try:
-            if self.write_epochs is not None:
-                with suppress(FileNotFoundError):
-                    self.write_epochs()
-            self._sync()
+            if len(calls) == 1:
+                calls[0]()
+            else:
+                raise_worst(self._disk.run_together(calls))
         except DiskFull:
-            raise  # the epoch file is unchanged
+            raise
         except DiskError as error:
             self.error = error
             raise
         self.is_done = True
 
-    def _sync(self) -> None:
-        with syncing():
-            for file in self.files:
-                file.fsync()
-            for path in self.paths:
-                with suppress(FileNotFoundError):
-                    self._disk.open(path).fsync()
-            for path in self.directories:
-                with suppress(FileNotFoundError):
-                    self._disk.fsync_dir(path)
+    def _write_epochs(self) -> None:
+        assert self.write_epochs is not None
+        with suppress(FileNotFoundError):
+            self.write_epochs()
+
+    def _sync_path(self, path: str) -> None:
+        with suppress(FileNotFoundError):
+            self._disk.open(path).fsync()
+
+    def _sync_names(self, directory: str) -> None:
+        with suppress(FileNotFoundError):
+            self._disk.fsync_dir(directory)
+
+
+def _sync(sync: Callable[[], None]) -> None:
+    with syncing():
+        sync()

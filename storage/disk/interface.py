@@ -16,7 +16,7 @@ from kbroker.storage.errors import DiskError, DiskFull, FileHeld, MissingFile, O
 from kbroker.system.files.errors import is_held
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator, Sequence
 
     from _typeshed import ReadableBuffer
 
@@ -198,6 +198,14 @@ class Disk(Protocol):
         """Make creations, renames and removals in `path` durable. May run in a thread."""
         ...
 
+    def run_together(self, calls: Sequence[Callable[[], object]]) -> list[Exception]:
+        """Make calls that sync, in any order and at the same time. Return their exceptions.
+
+        All calls are made, and have ended on return. They may run in other threads, and must not
+        depend on each other.
+        """
+        ...
+
     def can_sync_file_system(self, path: str) -> bool:
         """Return True if one sync of the file system is as safe as an fsync of every file."""
         ...
@@ -251,6 +259,12 @@ class FileRange:
         if self.content is not None:
             return self.content
         return self.file.read_at(self.position, self.size)
+
+
+def raise_worst(errors: Sequence[Exception]) -> None:
+    """Raise the gravest error of `Disk.run_together`: a bug, a failure, or else a shortage."""
+    if errors:
+        raise min(errors, key=lambda each: isinstance(each, DiskError) + isinstance(each, DiskFull))
 
 
 @contextmanager

@@ -11,11 +11,14 @@ from typing import TYPE_CHECKING
 from kbroker.storage.errors import DiskError, LogDirLocked, OutOfInodes
 from kbroker.system import files
 from kbroker.system.files import native_path
+from kbroker.system.files.together import Together
 
 from .interface import LOCK_FILE_NAME, TEMPORARY_SUFFIX, disk_error
 from .mappings import map_file
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
     from _typeshed import ReadableBuffer
 
     from .interface import File, Mapping
@@ -159,11 +162,12 @@ class OsDirectoryLock:
 class PlainDisk:
     """The machine's file system, with its own rules for open files. Use `OsDisk`."""
 
-    __slots__ = ("is_temporary",)
+    __slots__ = ("_together", "is_temporary")
 
     def __init__(self, *, is_temporary: bool = False) -> None:
         """With `is_temporary`, nothing is synced, since nobody reads it after a power loss."""
         self.is_temporary = is_temporary
+        self._together = Together()
 
     def open(self, path: str, *, create: bool = False) -> File:
         try:
@@ -265,6 +269,11 @@ class PlainDisk:
             files.sync_directory(path)
         except OSError as error:
             raise disk_error(path, error) from error
+
+    def run_together(self, calls: Sequence[Callable[[], object]]) -> list[Exception]:
+        if self.is_temporary:  # no call waits, so threads would only cost time
+            return [error for call in calls for error in self._together.run([call])]
+        return self._together.run(calls)
 
     def can_sync_file_system(self, path: str) -> bool:
         return not self.is_temporary and files.can_sync_file_system(path)

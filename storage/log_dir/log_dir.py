@@ -23,6 +23,7 @@ from kbroker.storage.checkpoint.checkpoint_files import (
     write_meta_properties,
 )
 from kbroker.storage.disk.delayed_deletion import Deletions
+from kbroker.storage.disk.interface import raise_worst
 from kbroker.storage.disk.reserved_space import Reserve
 from kbroker.storage.errors import CaseCollision, CorruptFile, DiskError, DiskFull, StorageError
 from kbroker.storage.loader.clean_shutdown_sizes import ClosedLogs
@@ -86,7 +87,6 @@ class LogDir:
         self._disk = disk
         self._lock = lock
         self._rng = rng
-        self._close_failure: DiskError | None = None
         self._may_have_merged = False
         self._marker_epoch = -1 if closed_epoch is None else closed_epoch
 
@@ -574,43 +574,40 @@ class LogDir:
 
     # Shutdown.
 
-    def close_logs_together(self) -> list[Log]:
-        """Close many logs by syncing the file system, if that pays. Return those left to close.
-
-        Blocks, and may run in a thread. After a failure all logs are left, and `close` raises it.
-        """
+    def _close_by_file_system(self) -> None:
+        """Close many logs by syncing the file system, if that pays. Raises DiskError on failure."""
         disk, logs = self._disk, self.all_logs()
         unsynced = [log for log in logs if lifecycle.has_unsynced_writes(log)]
         if len(unsynced) < CLOSE_TOGETHER_LOGS_MIN or not disk.can_sync_file_system(self.path):
-            return logs
+            return
+        # A partition's directory may be a link to another file system.
+        device = disk.device(self.path)
+        here = [log for log in unsynced if disk.device(log.directory.path) == device]
+        lifecycle.close_together(here, self._lock.sync_file_system)
+
+    def _close_logs(self) -> None:
+        """Close every log, with their syncs together. Raises DiskError after all were tried."""
+        errors: list[Exception] = []
         try:
-            # A partition's directory may be a link to another file system.
-            device = disk.device(self.path)
-            here = [log for log in unsynced if disk.device(log.directory.path) == device]
-            lifecycle.close_together(here, self._lock.sync_file_system)
+            self._close_by_file_system()
         except DiskError as error:
-            self._close_failure = error
-            return logs
-        closed = set(here)
-        return [log for log in logs if log not in closed]
+            errors.append(error)
+        closings = [partial(lifecycle.close, log, sync_log_dir=False) for log in self.all_logs()]
+        errors += self._disk.run_together(closings)
+        raise_worst(errors)
 
     def close(self, *, broker_epoch: int = -1) -> None:
         """Close every log, write the checkpoints and the marker, and release the lock.
 
-        Blocks on fsyncs, and may run in a thread. If a log fails, no marker is written, and the
-        first DiskError is raised after all logs were tried.
+        Blocks on fsyncs, and may run in a thread. If a log fails, no marker is written, and a
+        DiskError is raised after all logs were tried.
         """
-        failure = self._close_failure
         try:
+            self._close_logs()
             logs = self.all_logs()
-            for log in logs:
-                try:
-                    lifecycle.close(log, sync_log_dir=False)
-                except DiskError as error:
-                    failure = failure or error
             # Logs that were not opened since a crash still need recovery.
             is_whole = self.is_clean or not (self.logs.found or self.futures.found)
-            if failure is None and is_whole and not any(log.is_offline for log in logs):
+            if is_whole and not any(log.is_offline for log in logs):
                 self._disk.fsync_dir(self.path)
                 self.checkpoints.write_offsets()
                 for write in self.checkpoints.high_watermark_writes():
@@ -621,8 +618,6 @@ class LogDir:
                     write_clean_shutdown(self._disk, self.path, broker_epoch)
         finally:
             self._lock.release()
-        if failure is not None:
-            raise failure
 
     def release_files(self) -> None:
         """Close the files of all logs without writing."""

@@ -409,8 +409,8 @@ MUTANTS = [
     Mutant(
         "a flush does not sync the finished segments",
         "storage/disk/flush_plan.py",
-        "for file in self.files:\n                file.fsync()",
-        "for file in self.files[-1:]:\n                file.fsync()",
+        "for file in self.files]",
+        "for file in self.files[-1:]]",
         # The simulations flush after each request, so a finished segment is nearly always synced.
         scenario="test_a_flush_across_a_roll_keeps_the_records_of_both_segments_in_a_power_loss",
     ),

@@ -21,7 +21,7 @@ from kbroker.controller.image.parts import MIGRATING_DIRECTORY, UNASSIGNED_DIREC
 from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.storage.errors import CaseCollision, DiskError, DiskFull, OutOfDescriptors
 from kbroker.storage.file_names import STRAY_DIR
-from kbroker.storage.log.lifecycle import close, release_descriptors
+from kbroker.storage.log.lifecycle import release_descriptors
 from kbroker.storage.log.owner import DefaultOwner
 from kbroker.turns.driver import Turns
 
@@ -38,9 +38,6 @@ if TYPE_CHECKING:
     from kbroker.storage.log.unified_log import Log
     from kbroker.storage.log_dir.log_dir import LogDir
 
-# Closing a log waits for the disk several times, so closing in parallel saves most of the time.
-CLOSE_THREADS_MAX: Final = 8
-LOGS_A_THREAD: Final = 16
 RELEASED_LOGS_MAX: Final = 100  # each holds up to three descriptors
 # Preferred directories kept for partitions that do not exist yet. The oldest is dropped.
 PREFERENCES_MAX: Final = 10_000
@@ -500,27 +497,17 @@ class LogStore(DefaultOwner):
         tried.
         """
         failures: list[DiskError] = []
-        if sum(len(directory.all_logs()) for directory in self._all()) > LOGS_A_THREAD:
-            limiter = trio.CapacityLimiter(CLOSE_THREADS_MAX)
 
-            async def close(some: list[Log]) -> None:
-                failures.extend(await trio.to_thread.run_sync(_close, some, limiter=limiter))
-
-            async def close_logs_of(directory: LogDir) -> None:
-                left = await trio.to_thread.run_sync(directory.close_logs_together, limiter=limiter)
-                for start in range(0, len(left), LOGS_A_THREAD):
-                    nursery.start_soon(close, left[start : start + LOGS_A_THREAD])
-
-            async with trio.open_nursery() as nursery:
-                for directory in self._all():
-                    nursery.start_soon(close_logs_of, directory)
-        self.note_high_watermarks(len(self.unsaved_high_watermarks))
-        for directory in self._all():
-            closing = partial(directory.close, broker_epoch=broker_epoch)
+        async def close(directory: LogDir) -> None:
             try:
-                await trio.to_thread.run_sync(closing)
+                await trio.to_thread.run_sync(partial(directory.close, broker_epoch=broker_epoch))
             except DiskError as error:
                 failures.append(error)
+
+        self.note_high_watermarks(len(self.unsaved_high_watermarks))
+        async with trio.open_nursery() as nursery:
+            for directory in self._all():
+                nursery.start_soon(close, directory)
         if failures:
             raise failures[0]
 
@@ -552,14 +539,3 @@ def _id(directory: LogDir) -> bytes:
 def _count(directory: LogDir) -> int:
     """Count the directory's logs, including future logs but not the metadata log."""
     return directory.log_count - directory.logs.holds(CLUSTER_METADATA, 0)
-
-
-def _close(logs: list[Log]) -> list[DiskError]:
-    """Close the logs and return the errors. A failed log prevents the clean-shutdown marker."""
-    failures = []
-    for log in logs:
-        try:
-            close(log, sync_log_dir=False)
-        except DiskError as error:
-            failures.append(error)
-    return failures

@@ -174,11 +174,17 @@ class Flusher:
             self._start_soon()
 
     def _failed(self, partition: Partition, flushed: Log, error: Exception) -> None:
-        if not isinstance(error, DiskError):
-            contain(error, f"the flush of {partition}", log)
+        try:
+            if not isinstance(error, DiskError):
+                raise error
+            self._disk_failed(partition, flushed, error)
+        except Exception as bug:
+            contain(bug, f"the flush of {partition}", log)
             # It is unknown what is durable, as after a failed fsync.
-            self._give_up(partition, DiskError(partition.log.directory.log_dir, repr(error)))
-        elif flushed is not partition.log:
+            self._give_up(partition, DiskError(partition.log.directory.log_dir, repr(bug)))
+
+    def _disk_failed(self, partition: Partition, flushed: Log, error: DiskError) -> None:
+        if flushed is not partition.log:
             self.request(partition)
             self._release(partition)
         elif isinstance(error, DiskFull):
@@ -190,7 +196,7 @@ class Flusher:
             self._give_up(partition, error)
 
     def _give_up(self, partition: Partition, error: DiskError) -> None:
-        del self._busy[partition]
+        self._busy.pop(partition, None)
         self._pauses_s.pop(partition, None)
         partition.log.fail(error)
         partition.go_offline()

@@ -11,8 +11,8 @@ import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
-from . import nowait
-from .errors import NO_DIRECTORY_SYNC, NO_LOCKS, UNSUPPORTED, requiring
+from . import drive_cache, nowait
+from .errors import NO_DIRECTORY_SYNC, NO_LOCKS, requiring
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -278,16 +278,10 @@ def scratch_file() -> Iterator[str]:
 
 
 def _sync(fd: int, plain_sync: Callable[[int], None]) -> None:
-    """Make a file durable. On macOS, fsync alone leaves the data in the drive's cache."""
     if hasattr(fcntl, "F_FULLFSYNC"):
-        try:
-            fcntl.fcntl(fd, fcntl.F_FULLFSYNC)
-        except OSError as error:
-            if error.errno not in UNSUPPORTED:
-                raise
-        else:
-            return
-    plain_sync(fd)
+        drive_cache.sync(fd)
+    else:
+        plain_sync(fd)
 
 
 def _open_directory(path: str) -> int:

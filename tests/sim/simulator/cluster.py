@@ -42,13 +42,21 @@ from kbroker.wire.errors import ErrorCode, RequestError
 
 from .disk import PowerLoss, SimDisk
 from .hosts import Wires
-from .jobs import at_work, pause, without_threads
+from .jobs import at_work, pause, run_together, without_threads
 from .loop_syncs import MAY_SYNC, forbidden_callers
 from .process import Process, current
 from .world import World
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
+    from collections.abc import (
+        AsyncIterator,
+        Awaitable,
+        Callable,
+        Iterable,
+        Iterator,
+        Mapping,
+        Sequence,
+    )
     from contextlib import AbstractContextManager
 
     from outcome import Outcome
@@ -141,6 +149,9 @@ class NodeDisk(SimDisk):
             if is_sync:
                 self.injected[error.reason] = inf  # a failed sync lasts until a restart
             raise
+
+    def run_together(self, calls: Sequence[Callable[[], object]]) -> list[Exception]:
+        return run_together(calls) if at_work else super().run_together(calls)
 
     def _check_sync(self, path: str) -> None:
         is_on_loop = not at_work and current and current[-1].name == self._name

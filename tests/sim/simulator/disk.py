@@ -23,6 +23,7 @@ import errno
 import os
 import threading
 from functools import lru_cache
+from random import Random
 from typing import TYPE_CHECKING
 
 from kbroker.storage.disk.interface import TEMPORARY_SUFFIX, disk_error
@@ -32,8 +33,7 @@ from kbroker.storage.errors import LogDirLocked, OutOfInodes
 from .windows_rules import WindowsRules
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from random import Random
+    from collections.abc import Callable, Sequence
 
     from _typeshed import ReadableBuffer
 
@@ -549,6 +549,18 @@ class PosixDisk:
         directory = self._directory(path)
         self.call("fsync_dir", path)
         directory.sync()
+
+    def run_together(self, calls: Sequence[Callable[[], object]]) -> list[Exception]:
+        """Make the calls in turn, in an order that varies, since none may rely on another."""
+        errors = []
+        for call in Random(self.calls).sample(calls, len(calls)):
+            try:
+                call()
+            except PowerLoss:
+                raise
+            except Exception as error:
+                errors.append(error)
+        return errors
 
     def can_sync_file_system(self, path: str) -> bool:
         return self.has_syncfs

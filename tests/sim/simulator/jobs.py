@@ -8,6 +8,7 @@ holds blocks others until the job releases it, as with real threads.
 from __future__ import annotations
 
 import threading
+from collections import deque
 from contextlib import contextmanager
 from contextvars import copy_context
 from functools import partial
@@ -18,11 +19,12 @@ import trio
 from greenlet import GreenletExit, getcurrent, greenlet
 
 from kbroker.common import threads
+from kbroker.system.files.together import WIDTH_MAX
 
 from .disk import PowerLoss
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
 
     from .process import Process
     from .world import World
@@ -82,6 +84,31 @@ def pause(seconds: float) -> bool:
     assert parent is not None
     parent.switch()
     return True
+
+
+def run_together(calls: Sequence[Callable[[], object]]) -> list[Exception]:
+    """Run calls as jobs within the current one, so that their pauses overlap as in `Together`."""
+    jobs = [Job(call, at_work[-1].process_name) for call in calls]
+    left = deque(jobs)
+    due_s: dict[Job, float] = {}
+    now_s = 0.0
+    try:
+        while left or due_s:
+            while left and len(due_s) < WIDTH_MAX:
+                due_s[left.popleft()] = now_s
+            job = min(due_s, key=due_s.__getitem__)
+            if due_s[job] > now_s or job in at_work:  # the latter while it waits for a lock
+                pause(due_s[job] - now_s)
+                now_s = due_s[job]
+                continue
+            job.go_on()
+            due_s[job] = now_s + job.pause_s
+            if job.result is not None:
+                del due_s[job]
+    finally:
+        for job in due_s:
+            job.end()
+    return [job.result.error for job in jobs if isinstance(job.result, outcome.Error)]
 
 
 class Jobs:

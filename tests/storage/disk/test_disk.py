@@ -110,9 +110,13 @@ def test_an_atomic_write_syncs_the_file_and_then_its_directory(
 @watches_posix_calls
 @pytest.mark.parametrize(
     ("failure", "calls"),
-    [(0, ["full"] * 2), (errno.ENOTSUP, ["full", "fsync"] * 2), (errno.EIO, ["full", "failed"])],
+    [
+        (0, ["fsync", "full"] * 2),
+        (errno.ENOTSUP, ["fsync", "full"] * 2),
+        (errno.EIO, ["fsync", "full", "failed"]),
+    ],
 )
-def test_macos_uses_fullfsync_and_falls_back_to_fsync_if_it_is_unsupported(
+def test_macos_follows_fsync_with_fullfsync_which_may_be_unsupported(
     tmp_path, monkeypatch, failure, calls
 ):
     done = []

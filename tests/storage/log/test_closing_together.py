@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from kbroker.broker.log_dirs.store import LOGS_A_THREAD, LogStore
+from kbroker.broker.log_dirs.store import LogStore
 from kbroker.storage.checkpoint.checkpoint_files import has_clean_shutdown, read_leader_epochs
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import DiskError
@@ -44,11 +44,6 @@ def written(logs=LOGS):
     return disk, log_dir
 
 
-def stop(log_dir):
-    log_dir.close_logs_together()
-    log_dir.close()
-
-
 def files(disk, path="/data"):
     if disk.is_dir(path):
         return {name: files(disk, f"{path}/{name}") for name in disk.names(path)}
@@ -62,6 +57,7 @@ def calls(disk, part):
 @pytest.mark.parametrize("elsewhere", ["/other", "/data/t-1"])
 def test_a_clean_shutdown_marker_survives_a_power_loss_only_if_all_files_do(elsewhere):
     disk, log_dir = written()
+    disk.has_syncfs = False
     log_dir.close()
     expected = files(disk)
     for step in count(1):
@@ -69,7 +65,7 @@ def test_a_clean_shutdown_marker_survives_a_power_loss_only_if_all_files_do(else
         disk.limit(elsewhere, None)  # another file system
         disk.crash_at = disk.calls + step
         with suppress(PowerLoss):
-            stop(log_dir)
+            log_dir.close()
         is_done = not disk.has_no_power
         disk.power_loss(Random(step))
         if is_done or has_clean_shutdown(disk, "/data"):
@@ -90,7 +86,7 @@ def test_a_failed_close_writes_no_clean_shutdown_marker_but_syncs_the_other_logs
     disk, log_dir = written()
     disk.fail_next(operation, path_part=path)
     with pytest.raises(DiskError):
-        stop(log_dir)
+        log_dir.close()
     assert not has_clean_shutdown(disk, "/data")
     disk.power_loss(Random(1))
     check_whole(opened(start(disk))[1], RECORDS)
@@ -98,7 +94,7 @@ def test_a_failed_close_writes_no_clean_shutdown_marker_but_syncs_the_other_logs
 
 @pytest.mark.parametrize("has_syncfs", [True, False])
 async def test_closing_many_logs_uses_syncfs_if_available_and_fsync_otherwise(has_syncfs):
-    disk, log_dir = written(LOGS_A_THREAD + 1)
+    disk, log_dir = written()
     disk.has_syncfs = has_syncfs
     await LogStore([log_dir], WallClock()).close(7)
     assert calls(disk, "syncfs") == (2 if has_syncfs else 0)
@@ -111,9 +107,10 @@ async def test_closing_many_logs_uses_syncfs_if_available_and_fsync_otherwise(ha
 def test_a_stop_with_few_written_logs_does_not_sync_the_file_system():
     disk, log_dir = written()
     log_dir.close()
+    disk.trace.clear()
     log_dir = start(disk)
     append(opened(log_dir)[0], leader_epoch=RECORDS)
-    stop(log_dir)
+    log_dir.close()
     assert not calls(disk, "syncfs")
 
 

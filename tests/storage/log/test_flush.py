@@ -176,3 +176,14 @@ def test_an_fsync_that_fails_with_enospc_takes_the_log_offline(part: str) -> Non
         flush(log)
     assert not isinstance(caught.value, DiskFull)
     assert log.is_offline
+
+
+def test_a_failed_sync_counts_although_the_epochs_meet_a_full_disk_in_the_same_flush():
+    disk = new_disk()
+    log = open_at(disk)
+    append(log)
+    disk.fail_next("append", errno.ENOSPC, "leader-epoch")
+    disk.fail_next("fsync", path_part=".log")
+    with pytest.raises(DiskError, match="Input/output"):
+        flush(log)
+    assert log.is_offline

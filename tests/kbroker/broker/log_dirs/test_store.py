@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from kbroker.broker.log_dirs.store import LOGS_A_THREAD, RELEASED_LOGS_MAX, LogStore
+from kbroker.broker.log_dirs.store import RELEASED_LOGS_MAX, LogStore
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.controller.image.parts import UNASSIGNED_DIRECTORY
 from kbroker.storage.checkpoint.checkpoint_files import MetaProperties, has_clean_shutdown
@@ -22,7 +22,7 @@ from tests.kbroker.broker.handlers.data_path import batch
 from tests.sim.simulator.disk import SimDisk
 from tests.storage.logs import append_batch
 
-COUNT = 5 * LOGS_A_THREAD
+COUNT = 80
 
 
 class UnsyncedLogs:

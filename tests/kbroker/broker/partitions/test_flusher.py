@@ -198,9 +198,7 @@ async def test_a_log_that_moves_during_a_flush_is_flushed_again_in_its_new_direc
     log = "/data/t-0/00000000000000000000.log"
     gate = rig.disk.hold_syncs(log)
     rig.flusher.request(rig.partition)
-    await let_time_pass_until(
-        lambda: rig.disk.exists(f"/data{EPOCHS}")
-    )  # the next sync is that of the log
+    await trio.sleep(0.01)  # virtual time stands still until the thread is held
     committed = rig.partition.high_watermark
     rig.partition.replace_log(copy_of(rig))
     if fails:
