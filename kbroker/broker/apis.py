@@ -51,7 +51,9 @@ def _row(
 def _import_handler(name: str) -> Handler:
     """Import a handler. Without a `refuse` of its own, its response has a single error code."""
     module = import_module(f"kbroker.broker.handlers.{name}")
-    return Handler(module.handle, getattr(module, "refuse", refuse))
+    return Handler(
+        module.handle, getattr(module, "refuse", refuse), getattr(module, "may_overlap", None)
+    )
 
 
 # Versions are those that the newest release advertises on a broker's listener.

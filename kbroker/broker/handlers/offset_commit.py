@@ -12,13 +12,14 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.broker.coordinators.group.errors import commit_error
 from kbroker.broker.errors import refusal
 from kbroker.broker.requests.committed_topics import merge, take_out_unknown
+from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-    from kbroker.broker.requests.services import RequestContext
+    from kbroker.broker.requests.services import RequestContext, Services
     from kbroker.wire.messages.offset_commit import OffsetCommitResponseTopic
 
 VERSION_WITH_TOPIC_IDS: Final = 10
@@ -37,11 +38,18 @@ def handle(
         answer = ctx.services.groups.commit_offsets(request, ctx.api_version)
     except Exception as error:
         return merge(unknown, _refused(request, error))
-    if not unknown:
-        return answer
     if isinstance(answer, OffsetCommitResponse):
         return merge(unknown, answer)
-    return _wait_and_merge(unknown, request, answer)
+    ctx.connection.may_overlap = may_overlap(request, ctx.api_version, ctx.services)
+    return _wait_and_merge(unknown, request, answer) if unknown else answer
+
+
+def may_overlap(request: OffsetCommitRequest, version: int, services: Services) -> bool:
+    """Return whether the commit waits for a default sync."""
+    partition = services.partitions.get(
+        CONSUMER_OFFSETS, services.groups.partition_for(request.group_id)
+    )
+    return partition is not None and partition.log.config.syncs_by_default
 
 
 def refuse(

@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from .produce import ProduceResult
 
 refuse = produce.refuse
+may_overlap = produce.may_overlap
 
 
 class _Entries(NamedTuple):

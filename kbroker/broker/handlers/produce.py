@@ -8,7 +8,8 @@
    pauses. A large batch first waits for one of the broker's slots, because it holds a decompressor.
    Batches keep their order, because a connection takes no other request meanwhile.
 4. The response waits until `acks` is satisfied (`requests/delayed_produce.py`). With acks=0 there
-   is none, and an error closes the connection.
+   is none, and an error closes the connection. After the fast path, the connection may go on to its
+   next request meanwhile (`may_overlap`).
 
 `old_produce` serves v0-2 for releases that have them. The others refuse but advertise them: old
 versions of librdkafka believe otherwise that the broker knows no compression (KAFKA-18659).
@@ -22,7 +23,7 @@ from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from kbroker.broker.partitions.partition import ACKS_NONE
+from kbroker.broker.partitions.partition import ACKS_ALL, ACKS_NONE
 from kbroker.broker.requests.delayed_produce import DelayedProduce
 from kbroker.broker.requests.leaders import current_leader
 from kbroker.broker.requests.memory import kept
@@ -31,6 +32,7 @@ from kbroker.broker.requests.produce_checks import (
     check_again,
     check_append,
     find_partition,
+    has_producer_id,
     topic_name,
 )
 from kbroker.broker.requests.produce_errors import (
@@ -61,7 +63,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.delayed_produce import PendingAck
-    from kbroker.broker.requests.services import RequestContext
+    from kbroker.broker.requests.services import RequestContext, Services
     from kbroker.storage.log.validator import ValidatedBatch
     from kbroker.wire.messages.produce import PartitionProduceData, TopicProduceData
 
@@ -79,6 +81,24 @@ def handle(request: ProduceRequest, ctx: RequestContext) -> ProduceResult:
     if isinstance(verification, VerifiedPartitions):  # the coordinator need not be asked
         return _Produce(request, ctx, verification).run()
     return _run_when_verified(request, ctx, verification)
+
+
+def may_overlap(request: ProduceRequest, version: int, services: Services) -> bool:
+    """Return whether the request waits for a default sync, and has no batch with a producer id."""
+    if request.acks != ACKS_ALL or request.transactional_id is not None:
+        return False
+    partitions = services.partitions
+    for topic in request.topic_data:
+        for entry in topic.partition_data:
+            if version >= TOPIC_IDS_VERSION:
+                partition = partitions.get_by_id(topic.topic_id, entry.index)
+            else:
+                partition = partitions.get(topic.name, entry.index)
+            if partition is None or not partition.log.config.syncs_by_default:
+                return False
+            if has_producer_id(entry.records):
+                return False
+    return True
 
 
 async def _run_when_verified(
@@ -137,7 +157,12 @@ class _Produce:
 
     def run(self) -> ProduceResult:
         self.fast_path()
-        return self._respond_later() if self._waiting else self.respond()
+        if self._waiting:
+            return self._respond_later()
+        if self._pending_acks:
+            ctx = self._ctx
+            ctx.connection.may_overlap = may_overlap(self._request, ctx.api_version, ctx.services)
+        return self.respond()
 
     async def _respond_later(self) -> ProduceResponse | None:
         size = sum(len(each.records) for each in self._waiting)

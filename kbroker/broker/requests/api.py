@@ -13,13 +13,15 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.broker.requests.results import Result
-    from kbroker.broker.requests.services import RequestContext
+    from kbroker.broker.requests.services import RequestContext, Services
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.message import Message
 
     Handle = Callable[[Any, RequestContext], Result]
     # (request, version, code, message) -> the response; None if no response can carry the code.
     Refuse = Callable[[Any, int, ErrorCode, str | None], Message | None]
+    # (request, version, services) -> whether it may take effect while earlier ones wait for a sync.
+    MayOverlap = Callable[[Any, int, Services], bool]
 
 # Rules that are no function in `kbroker.broker.access_rules`.
 OPEN: Final = "open"  # every client that is connected may send the request
@@ -31,6 +33,7 @@ class Handler(NamedTuple):
 
     handle: Handle
     refuse: Refuse
+    may_overlap: MayOverlap | None = None
 
 
 @dataclass(frozen=True, kw_only=True, eq=False)
@@ -65,6 +68,10 @@ class Api:
     @cached_property
     def refuse(self) -> Refuse:
         return self.load().refuse
+
+    @cached_property
+    def may_overlap(self) -> MayOverlap | None:
+        return self.load().may_overlap
 
     @property
     def versions(self) -> str:

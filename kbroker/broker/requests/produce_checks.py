@@ -14,7 +14,14 @@ from kbroker.storage.errors import (
     CorruptBatch,
 )
 from kbroker.storage.record.any_format import FRAME
-from kbroker.storage.record.batch import CODEC_MASK, HEADER, LOG_OVERHEAD, MAGIC, TRANSACTIONAL_MASK
+from kbroker.storage.record.batch import (
+    CODEC_MASK,
+    HEADER,
+    LOG_OVERHEAD,
+    MAGIC,
+    TRANSACTIONAL_MASK,
+    BatchHeader,
+)
 from kbroker.storage.record.compression import Codec
 from kbroker.storage.record.legacy_batch import LENGTH_MIN
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -127,6 +134,14 @@ def check_again(partition: Partition, acks: int) -> None:
     partition.check_leader(NO_LEADER_EPOCH)
     if acks == ACKS_ALL:
         partition.check_min_isr()
+
+
+def has_producer_id(records: object) -> bool:
+    """Return whether the records begin with a batch that has a producer id."""
+    if type(records) is not memoryview or len(records) < HEADER:
+        return False
+    header = BatchHeader(records)
+    return header.magic == MAGIC and header.has_producer_id
 
 
 def _first_batch(records: memoryview) -> memoryview:

@@ -1,9 +1,14 @@
-"""One client connection: serves its requests one at a time. `connection_state.py` has its states.
+"""One client connection: serves its requests in order. `connection_state.py` has its states.
 
 A request has no effect until the previous one is complete and its response has been written to the
 socket, as when Kafka mutes a channel. Idempotent producers rely on this: a broker remembers only
 five batches of each, so it must not store batches behind one that it has not acknowledged. And when
 that one times out, producers send the others again under a new epoch, which would store them twice.
+
+The exception is a run of requests that would each wait for a sync: offset commits, or batches
+without a producer id. Once such a request is in the log, the connection owes its response
+(`owed_responses.py`) and takes the next one, if that is of the same kind (`may_overlap` in its
+handler). Any other request is DELAYED until nothing is owed.
 
 A connection has no task. The poller calls `read` when bytes arrive, and the purgatory calls
 `resume` when a wait is over. Neither sends: each returns `_send_and_continue`, which the caller
@@ -22,6 +27,7 @@ from kbroker.broker.requests.delayed import DelayedCoroutine, DelayedOperation
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.common.containment import contain
 from kbroker.common.events import note_event
+from kbroker.storage.log.validator import ORDINARY_BYTES
 
 from .connection_state import (
     CLOSED,
@@ -36,6 +42,7 @@ from .connection_state import (
     State,
 )
 from .encoding import NO_RESPONSE, ChunkedFrame
+from .owed_responses import OwedResponses
 from .receiving import ReceiveBuffer
 from .sending import Sender, send_some
 
@@ -53,6 +60,7 @@ if TYPE_CHECKING:
     from .large_responses import UnsentResponses
     from .purgatory import Purgatory
     from .readiness import ReadinessSource
+    from .route import Dispatched
     from .sasl_session import SaslSession
 
 # A connection with many buffered requests lets others run after reaching one of these.
@@ -82,6 +90,7 @@ class Connection:
 
     __slots__ = (
         "_is_muted",
+        "_owed",
         "_received",
         "_response",
         "_shared",
@@ -102,6 +111,7 @@ class Connection:
         self._shared = shared
         self._received = ReceiveBuffer(shared.buffers, shared.memory)
         self._response: ResponseFrame = NO_RESPONSE  # while RESPONDING
+        self._owed: OwedResponses | None = None  # during a run of overlapping requests
         self._ticket = 0  # in the purgatory, while DELAYED, SENDING or PAUSED
         self._is_muted = False  # the poller does not watch its socket
         shared.readiness.add(transport, self)
@@ -118,27 +128,35 @@ class Connection:
                 self.info.validated_bytes = 0
                 self._handle_request()
             else:
-                self.close()
+                self.stop()  # a client that has only stopped sending still gets what is owed
         except Exception as error:
             self.fail(error)
         return self._send_and_continue if self.state is RESPONDING else None
 
     def _handle_request(self) -> State:
-        """Dispatch the first request, unless it is incomplete or throttled. Return the state."""
-        dispatcher = self._shared.dispatcher
+        """Dispatch the first request, unless it is incomplete or must wait. Return the state."""
+        dispatcher, info = self._shared.dispatcher, self.info
+        if self._owed is not None and self._must_wait_for(self._owed):
+            self._wait_for_owed()
+            return self.state
         frame = self._received.first_frame(dispatcher.request_bytes_max)
         if frame is None:
             self._wait_for_bytes()
-        elif self.info.throttled_until_s:
+        elif info.throttled_until_s:
             self._pause()
         else:
-            response = dispatcher.dispatch(frame, self.info)
-            self._received.drop(frame)
-            if isinstance(response, DelayedOperation):
-                self._wait_for(response, DELAYED)
-            else:
+            info.may_overlap = False
+            response = dispatcher.dispatch(frame, info)
+            if self._owed is not None:
+                self._owe(frame, response)
+            elif not isinstance(response, DelayedOperation):
                 self._response = response
                 self._enter(RESPONDING)
+            elif info.may_overlap:
+                self._owe(frame, response)
+            else:
+                self._wait_for(response, DELAYED)
+            self._received.drop(frame)
         return self.state
 
     def _wait_for(self, operation: DelayedOperation[Any], state: State) -> None:
@@ -164,11 +182,13 @@ class Connection:
         try:
             if self.state is RESPONDING:
                 self._send_response()
+            if self._owed is not None:
+                self._send_owed()
             if self._received.size:
                 self._serve_pipelined()
             if self.state is READING:  # it waits for nothing but the client
                 if self.is_ending:
-                    self.close()
+                    self.stop()
                 elif self._is_muted:
                     self._unmute()
         except Exception as error:
@@ -191,7 +211,12 @@ class Connection:
         """Serve the buffered requests, until one is incomplete or must wait."""
         requests, sent = 1, 0  # the one that has just got its response counts too
         while self.state is READING and self._received.size and not self.is_ending:
-            if requests >= REQUESTS_A_TURN_MAX or sent >= SENT_A_TURN_BYTES_MAX:
+            if (
+                requests >= REQUESTS_A_TURN_MAX
+                or sent >= SENT_A_TURN_BYTES_MAX
+                # The next batch would take the slow path, which ends a run.
+                or (self._owed is not None and self.info.validated_bytes >= ORDINARY_BYTES)
+            ):
                 self._pause()
                 return
             if self._handle_request() is not RESPONDING:
@@ -204,6 +229,55 @@ class Connection:
             self.state = state
         elif self.state is not CLOSED:  # a handler may close its own connection, and that is final
             raise AssertionError(f"a connection cannot go from {self.state.name} to {state.name}")
+
+    # A run of requests that share a sync.
+
+    def _owe(self, frame: memoryview, response: Dispatched) -> None:
+        """Queue the response behind those that are owed, and go on without sending anything."""
+        if self._owed is None:
+            self._owed = OwedResponses(self._shared.purgatory, self._note_outcome)
+        # Unless its handler says otherwise, a request that waits may not have taken effect yet.
+        is_last = isinstance(response, DelayedOperation) and not self.info.may_overlap
+        self._owed.add(frame, response, is_last=is_last)
+        self._enter(RESPONDING)
+        if self.state is CLOSED:  # the handler has closed it
+            self._give_up_owed()
+
+    def _must_wait_for(self, owed: OwedResponses) -> bool:
+        """Return whether the owed responses must be sent before the first request is touched."""
+        dispatcher = self._shared.dispatcher
+        try:
+            frame = self._received.first_frame(dispatcher.request_bytes_max)
+        except CloseConnection:
+            return True  # it is raised again afterwards
+        if frame is None:
+            return self._shared.memory.is_limited  # nothing is sent while it is OUT_OF_MEMORY
+        return not (owed.has_room_for(frame) and dispatcher.may_overlap(frame))
+
+    def _wait_for_owed(self) -> None:
+        self._received.keep()
+        self._enter(DELAYED)
+
+    def _note_outcome(self, now_s: float) -> Send:
+        self.waits_since = now_s
+        return self._send_and_continue
+
+    def _send_owed(self) -> None:
+        """Send the owed responses that are next in order. Other states come back here later."""
+        while self._owed is not None and self.state in (READING, DELAYED):
+            if (responses := self._owed.take()) is None:
+                return
+            if not self._owed:
+                self._owed = None
+            self.info.validated_bytes = 0
+            self._response = responses
+            self._enter(RESPONDING)
+            self._send_response()
+
+    def _give_up_owed(self) -> None:
+        if self._owed is not None:
+            self._owed.cancel()
+            self._owed = None
 
     # The other waits.
 
@@ -221,6 +295,9 @@ class Connection:
 
     def _pause(self) -> None:
         """Let other connections run, and wait out the client's throttle time if it has one."""
+        if self._owed is not None and self.info.throttled_until_s:
+            self._wait_for_owed()  # a throttled client gets its responses first (KIP-219)
+            return
         until_s, self.info.throttled_until_s = self.info.throttled_until_s, 0.0
         self._received.keep()
         self._wait_for(DelayedCoroutine(trio.sleep_until(until_s)), PAUSED)
@@ -254,13 +331,15 @@ class Connection:
     @property
     def is_idle(self) -> bool:
         """Whether it waits for its next request."""
-        return self.state in (READING, OUT_OF_MEMORY)
+        return self.state in (READING, OUT_OF_MEMORY) and self._owed is None
 
     def stop(self) -> None:
-        """Take no further request. The current one still gets its response."""
+        """Take no further request. Those that have taken effect still get their responses."""
         self.is_ending = True
-        if self.state not in OWES_RESPONSE:
+        if self._owed is None and self.state not in OWES_RESPONSE:
             self.close()
+        elif self.state is READING:
+            self._wait_for_owed()
 
     def fail(self, error: Exception) -> None:
         """Log the error that ends the connection, and close it. Implements Owner."""
@@ -273,12 +352,13 @@ class Connection:
         self.close()
 
     def close(self) -> None:
-        """Close the connection now, dropping any outstanding response."""
+        """Close the connection now, dropping any outstanding responses."""
         if self.state is CLOSED:
             return
         self._enter(CLOSED)
         self.is_ending = True
         self._shared.purgatory.cancel(self._ticket)
+        self._give_up_owed()
         self._shared.memory.forget(self._memory_freed)
         self._received.clear()
         self._mute()

@@ -2,6 +2,9 @@
 
 A Produce goes from READING to RESPONDING and back. If it must wait for followers or for a flush, it
 is DELAYED in between. Only READING takes a request, so requests take effect one at a time.
+
+In a run of requests that share a sync, each goes to RESPONDING with nothing to send, and so back to
+READING. The responses that are owed take the same way later, from READING or DELAYED.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ class State(IntEnum):
     """What a connection waits for."""
 
     READING = auto()  # a whole request
-    DELAYED = auto()  # its request's DelayedOperation
+    DELAYED = auto()  # its request's DelayedOperation, or the responses that it owes
     RESPONDING = auto()  # its turn to send the response that it holds (`held_responses.py`)
     SENDING = auto()  # a task, which sends what the socket could not take at once
     PAUSED = auto()  # the end of a quota's throttle time, or of other connections' turns

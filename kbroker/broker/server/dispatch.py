@@ -16,12 +16,13 @@ import trio
 from kbroker.broker.log_once import LogOnce
 from kbroker.broker.requests.memory import RequestMemory
 from kbroker.broker.requests.services import CloseConnection, RequestContext
+from kbroker.wire import codec
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.frame import request_header_fields
 from kbroker.wire.limits import NO_LIMITS
 
-from .decoding import WIDE_DECODINGS_MAX, RequestDecoder
+from .decoding import DECODED_AT_ONCE_BYTES_MAX, WIDE_DECODINGS_MAX, RequestDecoder
 from .encoding import ResponseEncoder
 from .large_responses import LargeResponses, UnsentResponses
 from .metadata_cache import CachingRoute, MetadataCache
@@ -103,6 +104,24 @@ class Dispatcher:
             route.large_responses,
         )
         return route.dispatch(frame, body_position, ctx)
+
+    def may_overlap(self, frame: memoryview) -> bool:
+        """Return whether a request may take effect while earlier ones of its API wait for a sync.
+
+        This has no effect, so no quota, metric or fault rule sees a request that must wait.
+        """
+        if len(frame) > DECODED_AT_ONCE_BYTES_MAX:
+            return False
+        try:
+            key, version, _, _, body_position = request_header_fields(frame, self.limits)
+            api = self._apis.get(key)
+            if api is None or api.may_overlap is None or not api.serves(version):
+                return False
+            decode = codec.decoder(api.request, version, exact=False, limits=self.limits)
+            request = decode(frame, body_position)
+        except ProtocolError:
+            return False  # `dispatch` reports it when its turn has come
+        return api.may_overlap(request, version, self.services)
 
     def _add_route(self, routes: Routes, key: int, version: int) -> Route | CachingRoute:
         api = self._apis.get(key)

@@ -85,6 +85,10 @@ class SaslSession:
             # The decoder's message may quote a part of a credential.
             raise CloseConnection("malformed request during the SASL login") from None
 
+    def may_overlap(self, view: memoryview) -> bool:
+        """Decide as `Dispatcher.may_overlap` does. An expired session sends what it owes first."""
+        return trio.current_time() < self._expires_s and self._dispatcher.may_overlap(view)
+
     def _is_renewal(self, view: memoryview) -> bool:
         """Return whether the frame begins a re-authentication.
 

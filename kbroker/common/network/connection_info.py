@@ -29,6 +29,8 @@ class ConnectionInfo:
     throttled_until_s: float = 0.0  # Trio's time before which a quota lets no request be handled
     is_lost: bool = False
     is_enveloped: bool = False  # a broker holds the connection, and has forwarded the request
+    # A handler sets it if its request has taken effect, and the next need not wait for its sync.
+    may_overlap: bool = False
     validated_bytes: int = 0  # by the fast path of its Produce requests, in the current turn
 
     def when_lost(self, name: str, action: Callable[[], object]) -> None:

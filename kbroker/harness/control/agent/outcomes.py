@@ -49,7 +49,7 @@ class Pause:
 
     def __init__(self) -> None:
         self.is_on = False
-        self.held: dict[DelayedOutcome, None] = {}  # at most one for each connection
+        self.held: dict[DelayedOutcome, None] = {}  # the connections bound their number
         self._resumed = trio.Event()
 
     def set(self, is_on: bool) -> None:

@@ -12,8 +12,11 @@ import trio
 from kbroker.broker.apis import APIS
 from kbroker.client.errors import AuthenticationFailed
 from kbroker.common.security.credentials import SCRAM_BY_NAME
+from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import batch
 from kbroker.security.authentication.sasl.scram import ScramClient
 from kbroker.security.authentication.scram_users import upsertion
+from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
@@ -244,6 +247,33 @@ async def test_a_sasl_session_expires_unless_the_same_user_reauthenticates(autoj
         await send(await begun(rig, "PLAIN", other), ALICE.replace(b"alice", b"bob"))
         assert [await is_served(each) for each in callers] == [False, True, False]
         assert await principal_name(ours) == "alice"
+
+
+@pytest.mark.parametrize("protocol", ["SASL_PLAINTEXT", "SASL_SSL"])
+async def test_a_new_login_among_pipelined_batches_keeps_the_responses_in_order(
+    protocol, autojump_clock
+):
+    settings = {"listener.name.in.plain.connections.max.reauth.ms": "5000"}
+    async with running(protocol, settings) as rig:
+        caller = await begun(rig, "PLAIN")
+        await send(caller, ALICE)
+        await trio.sleep(2)
+        writes = [(request_for.produce("t", batch(b"x", timestamps=[0])), 12)] * 100
+        renewal = [
+            (SaslHandshakeRequest(mechanism="PLAIN"), 1),
+            (SaslAuthenticateRequest(auth_bytes=ALICE), 2),
+        ]
+        requests = [*writes, *renewal, *writes]
+        for request, version in requests:
+            await caller.send(request, version)
+        responses = [
+            await caller.receive(request.API_KEY, API_TABLE[request.API_KEY].response, version)
+            for request, version in requests
+        ]
+        assert [each.error_code for each in responses[100:102]] == [0, 0]
+        del responses[100:102]
+        offsets = [each.responses[0].partition_responses[0].base_offset for each in responses]
+        assert offsets == list(range(200))
 
 
 async def test_a_delegation_token_works_until_it_expires_and_is_then_removed(autojump_clock):
