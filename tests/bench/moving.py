@@ -101,6 +101,23 @@ def _commands(broker: BrokerProcess, count: int) -> Pairs:
     yield "produce", produce(values), write(values)
     yield "produce.keyed", produce(keyed, "--key-separator", "|"), write("-K", "|", keyed)
     yield "produce.json", produce(export, "--json"), write(values)
+    yield from _transfers(broker, count, read(), write(values))
+
+
+def _transfers(broker: BrokerProcess, count: int, read: Side, write: Side) -> Pairs:
+    def ours(lines: int, *words: str) -> Side:
+        command = [sys.executable, "-m", "kbroker", "topics", *words]
+        return partial(command_cpu_s, broker, [*command, "--bootstrap", broker.bootstrap], lines)
+
+    export = ours(count + 3, "export", TOPIC)  # also its first and last line, and the topic
+    yield "export", export, read
+    export()
+    seed = str((broker.folder / "printed").rename(broker.folder / "exported"))
+    into_copy = f"--rename={TOPIC}=copy", "--append"
+    yield "load", ours(1, "load", seed, *into_copy), write
+    kcat = f"kcat -b {broker.bootstrap} -K '|'"
+    pipe = ["bash", "-c", f"set -o pipefail; {kcat} -C -t {TOPIC} -e -q | {kcat} -P -t copy"]
+    yield "copy", ours(1, "copy", TOPIC, *into_copy), partial(command_cpu_s, broker, pipe, 0)
 
 
 def _fixtures(folder: Path, sizes: Sizes) -> Pairs:

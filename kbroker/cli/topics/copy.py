@@ -29,8 +29,8 @@ from .transfer import (
     new_names,
     print_stored,
     registry_at,
-    registry_of,
     selection_of,
+    source_registry,
     warn,
 )
 
@@ -86,10 +86,12 @@ async def _copy(
         target.add(wanted, wanted.partitions, may_expire=arguments.allow_expired)
     await target.check()
 
-    registry = None if arguments.keep_schema_ids else await registry_of(source, arguments)
-    other = None if registry is None else await _target_registry(cluster, arguments, registry)
+    registry = await source_registry(source, arguments)
+    if registry is None and arguments.to_registry_url is not None:
+        raise UserError("--to-registry-url needs the source's registry. Add --registry-url URL.")
+    other = None if registry is None else _target_registry(arguments, registry)
     # In the same registry the ids are right as they are.
-    has_same_ids = is_within and registry is None and arguments.to_registry_url is None
+    has_same_ids = is_within and registry is None
     schemas = SourceSchemas(registry, keeps_ids=arguments.keep_schema_ids or has_same_ids)
     work = _Copying(source, schemas, _TargetSchemas(other, names))
     for name in names:
@@ -99,14 +101,12 @@ async def _copy(
     print_stored("Copied", target, schemas.count)
 
 
-async def _target_registry(
-    cluster: Cluster, arguments: argparse.Namespace, source: Decoder
-) -> Decoder | None:
+def _target_registry(arguments: argparse.Namespace, source: Decoder) -> Decoder | None:
     from kbroker.services.registry.login import login_in
 
     url = arguments.to_registry_url
     if arguments.to_bootstrap is not None:
-        url = url or await default_registry(cluster, arguments.to_bootstrap)
+        url = url or default_registry(arguments.to_bootstrap)
     elif url is None:
         return source
     return None if url is None else registry_at(url, login_in(arguments.to_command_config))

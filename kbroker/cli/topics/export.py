@@ -17,7 +17,7 @@ from kbroker.common.text import count_text
 from kbroker.harness.control.seed import EXPORT_BEGIN, EXPORT_END
 
 from .source import pieces_of
-from .transfer import SourceSchemas, chosen_slices, registry_of, selection_of, warn
+from .transfer import SourceSchemas, chosen_slices, selection_of, source_registry, warn
 
 if TYPE_CHECKING:
     import argparse
@@ -52,9 +52,8 @@ def run(arguments: argparse.Namespace) -> None:
 
 async def _export(cluster: Cluster, arguments: argparse.Namespace, selection: Selection) -> None:
     slices = await chosen_slices(cluster, arguments, selection)
-    keeps_ids: bool = arguments.keep_schema_ids
-    registry = None if keeps_ids else await registry_of(cluster, arguments)
-    schemas = SourceSchemas(registry, keeps_ids=keeps_ids)
+    registry = await source_registry(cluster, arguments)
+    schemas = SourceSchemas(registry, keeps_ids=arguments.keep_schema_ids)
     for name, count, configs in (each.topic for each in slices):
         # Only the ids that a later line lists are those of schemas, so a load need not guess.
         topic = {"topic": name, "partitions": count, "configs": configs, "keep_schema_ids": True}

@@ -59,7 +59,7 @@ async def _load(
 
     renumberings: dict[str, Renumbering] = {}
     if seed.schemas:
-        if (registry := await registry_of(cluster, arguments)) is None:
+        if (registry := registry_of(arguments)) is None:
             raise UserError("The seed has schemas. Name their registry with --registry-url URL.")
         try:
             spool, renumberings = await trio.to_thread.run_sync(

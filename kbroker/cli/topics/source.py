@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from itertools import groupby
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.client.errors import BrokerError
@@ -77,10 +77,11 @@ def pieces_of(
         for batch in alike:
             payload = batch.payload()
             piece.batches.append(batch)
-            for column, more in zip(
+            pairs: Iterable[tuple[Any, Any]] = zip(
                 piece.columns, batch.columns(payload, ends[where]), strict=True
-            ):
-                column.extend(more)  # type: ignore[arg-type]
+            )
+            for column, more in pairs:
+                column.extend(more)
             if (size := size + len(payload or batch.content)) >= PIECE_BYTES and piece.columns[0]:
                 yield piece._replace(size_bytes=size)
                 piece, size = Piece([], ([], [], [], [], [])), 0

@@ -20,7 +20,6 @@ from kbroker.cli.shared.times import parse_time_ms
 from kbroker.client.errors import BrokerError
 from kbroker.client.records.framing import IdFinder
 from kbroker.client.records.reading import BEGINNING, END
-from kbroker.client.records.schema_ids import may_be_number
 from kbroker.common.inputs import UserError
 from kbroker.common.text import count_text, suggestion
 from kbroker.services.registry import SCHEMAS_TOPIC, require_registry
@@ -83,21 +82,27 @@ def print_stored(verb: str, target: Target, schema_count: int) -> None:
         print(f"{verb} {count_text(schema_count, 'schema')}.")
 
 
-async def default_registry(cluster: Cluster, bootstrap: str) -> str | None:
+def default_registry(bootstrap: str) -> str | None:
     """Return the default URL, unless the registry there would be that of another cluster."""
+    return DEFAULT_URL if bootstrap in _LOCAL_BOOTSTRAPS else None
+
+
+async def source_registry(cluster: Cluster, arguments: argparse.Namespace) -> Decoder | None:
+    """Return the registry to export from. The default one need not run, unless it has schemas."""
+    if arguments.keep_schema_ids:
+        return None
     try:
-        is_own = bootstrap in _LOCAL_BOOTSTRAPS and await cluster.has_topic(SCHEMAS_TOPIC)
+        is_used = registry_url(arguments) is not None or await cluster.has_topic(SCHEMAS_TOPIC)
     except BrokerError as error:
         if error.code is not ErrorCode.TOPIC_AUTHORIZATION_FAILED:
             raise
-        return None
-    return DEFAULT_URL if is_own else None
+        is_used = False
+    return registry_of(arguments) if is_used else None
 
 
-async def registry_of(cluster: Cluster, arguments: argparse.Namespace) -> Decoder | None:
+def registry_of(arguments: argparse.Namespace) -> Decoder | None:
     """Return the client of the registry that belongs to --bootstrap, if one is known."""
-    url = registry_url(arguments) or await default_registry(cluster, bootstrap_of(arguments))
-    if url is None:
+    if (url := registry_url(arguments) or default_registry(bootstrap_of(arguments))) is None:
         return None
     from kbroker.services.registry.login import client_login
 
@@ -138,8 +143,8 @@ class SourceSchemas:
             find = self._export.of_ids
             lines = await trio.to_thread.run_sync(find, topic, found, abandon_on_cancel=True)
             return self._counted(lines)
-        for part, schema_id, samples in found:
-            if any(header or not may_be_number(content) for content, header in samples):
+        for part, schema_id, _, is_likely in found:
+            if is_likely:
                 raise UserError(
                     f"The {part}s of {topic!r} seem to have the schema id {schema_id}. To take "
                     "their schemas too, add --registry-url URL. To go without them, add "

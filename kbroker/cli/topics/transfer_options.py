@@ -16,13 +16,22 @@ _EXPORT_EPILOG = """\
 The output is a seed, for `kbroker topics load` and for `--seed`. It has the partitions, configs,
 schemas and committed records that the topics had when the command started. See docs/moving.md.
 
+The schemas are all versions of TOPIC-key and TOPIC-value, and those that they refer to or that the
+records use. Offsets, groups, ACLs and the configs that depend on the source's brokers, such as
+min.insync.replicas, are not moved.
+
 examples:
   kbroker topics export orders payments > shop.jsonl
   kbroker topics export orders --last 100 --registry-url http://registry:8081 > orders.jsonl
 """
 _LOAD_EPILOG = """\
 The whole seed is checked before the first record is sent. Meanwhile its records wait in a temporary
-file. If sending fails, the topics that the command has created are deleted again.
+file. If sending fails, the topics that the command has created are deleted again. Registered
+schemas stay. An export that was cut short is refused, and so are gaps and batches.
+
+An empty topic gets the partitions and configs that it lacks. Configs that would refuse or change
+the records, such as message.timestamp.type, take effect only afterwards. These changes, and a longer
+retention, need the rights Alter and AlterConfigs.
 
 examples:
   kbroker topics load shop.jsonl

@@ -197,10 +197,10 @@ class FetchedBatch(NamedTuple):
 
         Raises ClientError if the batch is corrupt.
         """
-        offsets, timestamps, *contents = self.columns(content)
+        offsets, timestamps, keys, values, headers = self.columns(content)
         topics, partitions = repeat(self.where[0]), repeat(self.where[1])
         kinds = repeat(self.header.timestamp_type)
-        columns = (topics, partitions, offsets, timestamps, kinds, *contents)
+        columns = (topics, partitions, offsets, timestamps, kinds, keys, values, headers)
         return list(map(ConsumedRecord, *columns, strict=False))
 
     def columns(self, content: bytes | None, end_offset: int = INT64_MAX) -> Columns:

@@ -15,7 +15,8 @@ from __future__ import annotations
 import json
 import os
 import re
-from typing import TYPE_CHECKING, Final, NamedTuple
+from types import NoneType
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.common.inputs import UserError
 from kbroker.common.text_files import read_text
@@ -96,7 +97,7 @@ def parse_schema_line(fields: Fields, seed_path: str, where: str, position: int)
     if not isinstance(listed, list):
         raise UserError(f"{where}: references must be a list.")
     references = [_reference(each, where) for each in listed]
-    contract = {name: fields[name] for name in CONTRACT_FIELDS if name in fields}
+    contract: Fields = {name: fields[name] for name in CONTRACT_FIELDS if name in fields}
     return SchemaLine(
         *(where, position, fields["subject"], kind, text, references, fields.get("compatibility")),
         *(contract, fields.get("id"), fields.get("guid"), is_deleted),
@@ -126,8 +127,9 @@ def schema_path(seed_path: str, name: str) -> str:
 def _reference(given: object, where: str) -> ReferenceLine:
     match given:
         case {"name": str(name), "subject": str(subject), **rest} if len(rest) <= 1:
-            version, schema_id = rest.pop("version", None), rest.pop("id", None)
-            if not rest and {type(version), type(schema_id)} <= {int, type(None)}:
+            numbers: dict[Any, Any] = dict(rest)
+            version, schema_id = numbers.pop("version", None), numbers.pop("id", None)
+            if not numbers and all(type(each) in (int, NoneType) for each in (version, schema_id)):
                 return ReferenceLine(name, subject, version, schema_id)
     raise UserError(
         f'{where}: each reference must have a "name", a "subject" and perhaps a "version".'

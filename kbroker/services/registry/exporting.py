@@ -11,7 +11,6 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote
 
-from kbroker.client.records.schema_ids import may_be_number
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.seed_registrations import CONTRACT_FIELDS
 
@@ -67,12 +66,11 @@ class SchemaExport:
 
     def _add_other(self, topic: str, candidate: Candidate) -> str | None:
         """Add the schema of an id that the topic's subject lacks, and return its subject."""
-        part, schema_id, samples = candidate
-        is_number = all(not header and may_be_number(content) for content, header in samples)
+        part, schema_id, samples, is_likely = candidate
         places = self._places(schema_id) if self._misses[topic, part] < MISSES_MAX else []
         if own := [each for each in places if each[0] == f"{topic}-{part}"]:
             places = own
-        elif places and not (all if is_number else any)(self._decodes(*each) for each in samples):
+        elif places and not (any if is_likely else all)(self._decodes(*each) for each in samples):
             places = []
         for subject, number in sorted(places, key=lambda p: p[1] not in self._live(p[0]))[:1]:
             self._add_up_to(subject, number)
@@ -80,7 +78,7 @@ class SchemaExport:
             if self._has(subject, schema_id):
                 return subject
         self._misses[topic, part] += 1
-        if not is_number and (topic, part) not in self._has_warned:
+        if is_likely and (topic, part) not in self._has_warned:
             self._has_warned.add((topic, part))
             self._warn(
                 f"Some {part}s of {topic!r} begin like the schema id {schema_id}, but the registry "

@@ -20,7 +20,7 @@ from kbroker.harness.control.seeded.notes import open_notes
 from kbroker.wire.codes import ConfigSource
 
 from .topics import create_all
-from .writing import write_entries
+from .writing import write_entries, write_exported
 
 if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
@@ -49,6 +49,8 @@ async def plant_seed(hub: Hub) -> None:
             plans = await _plans(hub, cluster, topics, notes)
             for name, plan in plans.items():
                 if (extent := _extent(seed.extents.get(name), plan)) is not None:
+                    if name in seed.exported:  # `write_exported` keeps its old records
+                        extent = extent._replace(oldest_ms=None)
                     await _fit(hub, cluster, topics[name], extent, is_empty=plan.is_empty)
             records, wanted = seed.records, [name for name, plan in plans.items() if plan.indexes]
             if (plant := seed.plant_schemas) is not None:
@@ -57,7 +59,12 @@ async def plant_seed(hub: Hub) -> None:
             for name in wanted:
                 plan = plans[name]
                 await notes.add({plan.topic_id: plan.note_before})
-                await write_entries(hub, cluster, name, [records[name][i] for i in plan.indexes])
+                entries = [records[name][i] for i in plan.indexes]
+                if name in seed.exported:
+                    may_expire = name in seed.extents and seed.extents[name].oldest_ms is None
+                    await write_exported(hub, cluster, name, entries, may_expire=may_expire)
+                else:
+                    await write_entries(hub, cluster, name, entries)
                 await notes.add({plan.topic_id: plan.note_after})
 
 

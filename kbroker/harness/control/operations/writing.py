@@ -1,11 +1,13 @@
 """Writes records, batches, offset gaps and transactions, for `produce` and for seed files."""
 
+import logging
 import os
 import random
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 
+from kbroker.client.admin.admission import Admission, needs_of
 from kbroker.client.admin.transactions import list_transactions
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import ClientError
@@ -20,9 +22,11 @@ from kbroker.harness.control.entries import Entry, Gap, Transaction
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.polling import SETTLE_S, wait_until
-from kbroker.harness.control.seed import named_partitions
+from kbroker.harness.control.seed import named_partitions, records_of
 from kbroker.storage.record.compression import Codec
 from kbroker.storage.record.scanning import scanner
+
+logger = logging.getLogger("kbroker.seed")
 
 
 def check_partition(topic: str, partition: int | None, count: int) -> None:
@@ -58,6 +62,23 @@ async def write_entries(
         await _write_batches(hub, cluster, topic, [e for e in run if isinstance(e, Batch)], count)
         for transaction in (each for each in run if isinstance(each, Transaction)):
             _note_writes(hub, topic, await write_transaction(cluster, topic, transaction))
+
+
+async def write_exported(
+    hub: Hub, cluster: Cluster, topic: str, entries: Sequence[Entry], *, may_expire: bool
+) -> None:
+    """Write the entries of an export as they were, whatever the topic's configs are."""
+    admission = Admission(cluster, topic, logger.info, may_expire=may_expire)
+    await admission.start({})
+    records = records_of(entries)
+    size_bytes = sum(len(scanner.encode_record(0, 0, *each[:3])) for each in records)
+    await admission.admit(needs_of(records, size_bytes))
+    try:
+        await write_entries(
+            hub, cluster, topic, entries, min(BATCH_BYTES, admission.batch_bytes_max)
+        )
+    finally:
+        await admission.finish()
 
 
 def _note_writes(hub: Hub, topic: str, first_offsets: dict[int, int]) -> None:

@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+from kbroker.cli.topics import transfer
 from kbroker.client.records import ranges
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.seed import read_seed
@@ -270,11 +271,26 @@ def test_a_written_seed_is_loaded_as_a_broker_starts_with_it(shell, target, tmp_
 def test_schema_ids_are_not_exported_without_their_schemas_in_silence(source, export, topic):
     numbers = new_name()
     source.produce(topic, [framed(7, b"*")])
-    source.produce(numbers, [{"key": now_ms().to_bytes(8), "value": "v"}])
+    windowed = (1).to_bytes(4) + now_ms().to_bytes(8)
+    source.produce(numbers, [{"key": each, "value": "v"} for each in (windowed[4:], windowed)])
+    source.produce(numbers, [framed(n << 8 | 9, b"\1 by chance") for n in range(1, 20)])
 
     assert "add --registry-url URL" in export(topic, status=1)
     assert '"offset"' in export(topic, "--keep-schema-ids")
     assert '"offset"' in export(numbers)
+
+
+def test_the_default_registry_belongs_to_the_default_broker(shell, target, topic, monkeypatch):
+    monkeypatch.setattr(transfer, "DEFAULT_URL", target.registry_url)
+    line = json.dumps({"subject": f"{topic}-value", "type": "AVRO", "schema": record(topic)})
+    bootstrap = f"--bootstrap={target.bootstrap}"
+    target.create_topics([topic])
+
+    assert "--registry-url" in shell.run("topics", "load", bootstrap, typed=line, status=1)
+
+    monkeypatch.setattr(transfer, "_LOCAL_BOOTSTRAPS", [target.bootstrap])
+    assert shell.run("topics", "load", bootstrap, typed=line) == "Loaded 1 schema.\n"
+    assert f'"subject":"{topic}-value"' in shell.run("topics", "export", topic, bootstrap)
 
 
 def test_a_copy_within_a_cluster_needs_a_new_name_but_no_registry(shell, source, topic):
