@@ -66,7 +66,7 @@ async def written_node(cluster):
 def test_a_stop_closes_its_logs_together():
     async def story(cluster):
         node = await written_node(cluster)
-        with in_a_row(cluster, 14):  # most are for the directory's own files
+        with in_a_row(cluster, PARTITIONS // 2):  # most are for the directory's own files
             node.stop()
             await node.ended()
         assert not node.errors
