@@ -1,9 +1,7 @@
 """A seed's topics get the partitions and the retention that its records need."""
 
-import json
 import os
 import threading
-import time
 from datetime import timedelta
 
 import pytest
@@ -16,16 +14,7 @@ from kbroker.harness.control.hub import Hub
 from kbroker.testing import BrokerFailed, broker
 from tests.kit.signals import needs_posix
 
-DAY_MS = 86_400_000
-
-
-def write_seed(tmp_path, *lines):
-    (tmp_path / "seed").write_text("\n".join(map(json.dumps, lines)))
-    return tmp_path / "seed"
-
-
-def aged(topic, days):
-    return {"topic": topic, "value": "v", "timestamp": int(time.time() * 1000 - days * DAY_MS)}
+from .seeded_brokers import DAY_MS, aged, write_seed
 
 
 def counts(kafka, *topics):

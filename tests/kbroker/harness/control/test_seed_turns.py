@@ -14,8 +14,7 @@ from kbroker.local.cluster.layout import FreePorts
 from kbroker.testing import BrokerFailed, ControlError
 from tests.kbroker.services.web import serving
 
-from .test_planting import write_seed
-from .test_seeded import restart, started, stored, values
+from .seeded_brokers import restart, started, stored, values, write_seed
 
 
 def node_keys(ports, node):

@@ -9,41 +9,16 @@ import pytest
 import trio
 
 from kbroker.cli import main
-from kbroker.client.cluster import connect
-from kbroker.client.records.reading import Isolation
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.operations import planting
 from kbroker.testing import BrokerFailed, broker
 from tests.kbroker.services.web import serving
-from tests.kit.reading import read_to_end
 
-from .test_planting import aged, write_seed
+from .seeded_brokers import DAY_MS, aged, restart, started, stored, values, write_seed
 
 EDITED = "Topic 't' has other records than the seed"
 INCOMPLETE = "Topic 't' has only a part of the seed's records"
 NOW_MS = int(time.time() * 1000)
-
-
-def started(tmp_path, *lines, settings=(), **options):
-    """Start on the same data each time, with a seed if there are lines."""
-    # With syncs, the stop could come before an abort is complete, which then gets a second marker.
-    settings = {"log.dirs": tmp_path / "data", "kbroker.log.sync": False, **dict(settings)}
-    seed = write_seed(tmp_path, *lines) if lines else None
-    return broker(seed=seed, settings=settings, in_process=True, **options)
-
-
-def restart(tmp_path, *lines, **options):
-    """Return the values of the topic t after a start, partition by partition."""
-    with started(tmp_path, *lines, **options) as kafka:
-        records = sorted(kafka.records("t"), key=lambda each: (each.partition, each.offset))
-        return b"".join(each.value for each in records)
-
-
-async def stored(bootstrap):
-    host, _, port = bootstrap.split(",")[0].rpartition(":")
-    async with connect([(host, int(port))]) as client:
-        records = await read_to_end(client, "t", Isolation.READ_UNCOMMITTED)
-    return b"".join(each.value for each in records)
 
 
 def produce(tmp_path, letters):
@@ -56,10 +31,6 @@ def cure_of(tmp_path, *lines, problem=EDITED):
     with pytest.raises(BrokerFailed, match=problem) as refusal:
         restart(tmp_path, *lines)
     return re.findall(r"--set (\S+)=(\S+)\. ", str(refusal.value))
-
-
-def values(letters, topic="t"):
-    return [{"topic": topic, "value": each} for each in letters]
 
 
 @pytest.mark.parametrize("edited", ["ax", "a", "ba", "xab", "axb"])
@@ -187,7 +158,7 @@ def test_an_appended_record_that_is_older_than_all_others_is_kept_too(tmp_path):
     restart(tmp_path, first)
     with started(tmp_path, first, aged("t", 100)) as kafka:
         kafka.clock.advance(1)
-        assert int(kafka.configs.get(topic="t")["retention.ms"]) > 100 * 86_400_000
+        assert int(kafka.configs.get(topic="t")["retention.ms"]) > 100 * DAY_MS
 
 
 def test_a_new_schema_above_the_others_is_no_edit_and_new_records_get_the_stored_id(tmp_path):
