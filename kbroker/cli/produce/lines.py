@@ -193,7 +193,8 @@ class Lines:
         if record.partition is not None and record.partition > partition_max:
             raise UserError(
                 f"{where}: there is no partition {record.partition}. The partitions of "
-                f"{context.topic} are 0 to {partition_max}. --repartition lets keys decide."
+                f"{context.topic} are 0 to {partition_max}. --repartition lets keys decide, and "
+                f"`kbroker topics alter {context.topic} --partitions N` adds more."
             )
         return _Parsed(fields, record, where)
 

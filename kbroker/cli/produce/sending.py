@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sys
 from contextlib import closing
+from itertools import batched, chain
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
     from .lines import Lines
 
 BUFFER_BYTES_MAX: Final = 1024 * 1024
+CHUNKS_A_WRITE: Final = 3  # of held records, so that they fill a request
 HELD_FILE_BYTES_MAX: Final = 256 * 1024 * 1024  # temporary files may be kept in memory
 IDLE_S: Final = 3.0  # before the user is told that records wait for the end of the input
 HELD_NOTICE: Final = (
@@ -90,8 +92,8 @@ class Sending:
                 self._demands = Demands()
                 await self._read_all(progress, size)
                 return
-            for records in self._held.chunks():
-                await self._write(records)
+            for chunks in batched(self._held.chunks(), CHUNKS_A_WRITE, strict=False):
+                await self._write(list(chain.from_iterable(chunks)))
                 sent_bytes = size * self._done_count // self._demands.record_count
                 progress.update(size + sent_bytes, self._done_count, sent_bytes)
 
