@@ -29,6 +29,7 @@ from kbroker.client.record_json.input import JsonInput
 from kbroker.client.record_json.notes import Notes
 from kbroker.client.records.schema_ids import chance_ids
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
+from kbroker.services.registry import SCHEMAS_TOPIC
 
 if TYPE_CHECKING:
     import argparse
@@ -191,10 +192,12 @@ class Lines:
         kept = fields | {"partition": None} if self._is_placed else fields
         record = parse_record(kept, where, context)
         if record.partition is not None and record.partition > partition_max:
+            cure = "--repartition lets keys decide"
+            if context.topic != SCHEMAS_TOPIC:  # a registry needs it to have one partition
+                cure += f", and `kbroker topics alter {context.topic} --partitions N` adds more"
             raise UserError(
                 f"{where}: there is no partition {record.partition}. The partitions of "
-                f"{context.topic} are 0 to {partition_max}. --repartition lets keys decide, and "
-                f"`kbroker topics alter {context.topic} --partitions N` adds more."
+                f"{context.topic} are 0 to {partition_max}. {cure}."
             )
         return _Parsed(fields, record, where)
 

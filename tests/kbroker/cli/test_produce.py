@@ -249,7 +249,7 @@ def test_a_new_topic_that_may_not_grow_gets_no_record_of_a_file(terminal, served
 def test_a_new_schemas_topic_gets_the_configs_of_the_registry(kafka, terminal):
     words = "produce", "_schemas", "--json", f"--bootstrap={kafka.bootstrap}"
     error = terminal.run(*words, typed='{"key":"{}","value":null,"partition":1}', status=1)
-    assert "there is no partition 1" in error
+    assert ("there is no partition 1" in error, "topics alter" in error) == (True, False)
     terminal.run(*words, typed='{"key":"{}","value":null,"partition":0}')
     assert kafka.configs.get(topic="_schemas")["cleanup.policy"] == "compact"
 
