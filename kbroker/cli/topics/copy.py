@@ -52,8 +52,8 @@ WHOLE_BATCH_BYTES_MIN: Final = 64 * 1024
 
 def run(arguments: argparse.Namespace) -> None:
     selection = selection_of(arguments)
-    if arguments.keep_schema_ids and (arguments.registry_url or arguments.to_registry_url):
-        raise UserError("--keep-schema-ids cannot be combined with the URL of a registry.")
+    if arguments.keep_schema_ids and arguments.to_registry_url is not None:
+        raise UserError("--keep-schema-ids cannot be combined with --to-registry-url.")
     is_within = arguments.to_bootstrap is None
     bootstrap = bootstrap_of(arguments) if is_within else arguments.to_bootstrap
     addresses = parse_bootstrap(bootstrap, "--bootstrap" if is_within else "--to-bootstrap")

@@ -90,6 +90,8 @@ def default_registry(bootstrap: str) -> str | None:
 async def source_registry(cluster: Cluster, arguments: argparse.Namespace) -> Decoder | None:
     """Return the registry to export from. The default one need not run, unless it has schemas."""
     if arguments.keep_schema_ids:
+        if arguments.registry_url is not None:
+            raise UserError("--keep-schema-ids cannot be combined with --registry-url.")
         return None
     try:
         is_used = registry_url(arguments) is not None or await cluster.has_topic(SCHEMAS_TOPIC)

@@ -278,6 +278,8 @@ def test_schema_ids_are_not_exported_without_their_schemas_in_silence(source, ex
     assert "add --registry-url URL" in export(topic, status=1)
     assert '"offset"' in export(topic, "--keep-schema-ids")
     assert '"offset"' in export(numbers)
+    registry = f"--registry-url={source.registry_url}"
+    assert "cannot be combined" in export(topic, "--keep-schema-ids", registry, status=1)
 
 
 def test_the_default_registry_belongs_to_the_default_broker(shell, target, topic, monkeypatch):
