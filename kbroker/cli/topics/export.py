@@ -72,10 +72,11 @@ async def _export(cluster: Cluster, arguments: argparse.Namespace, selection: Se
                 progress.update(done - reader.offsets_left, records, size_bytes)
     _print([EXPORT_END])
     sys.stdout.buffer.flush()
-    warn(
-        f"Exported {count_text(len(slices), 'topic')}, {count_text(records, 'record')} and "
-        f"{count_text(schemas.count, 'schema')}."
-    )
+    if sys.stderr.isatty():
+        warn(
+            f"Exported {count_text(len(slices), 'topic')}, {count_text(records, 'record')} and "
+            f"{count_text(schemas.count, 'schema')}."
+        )
 
 
 def _print_records(piece: Piece) -> int:

@@ -51,6 +51,9 @@ WORDS = {
     "topics delete": "doomed.{n}",
     "topics offsets": "orders",
     "topics delete-records": "orders:2 --before-offset 0",
+    "topics export": "orders",
+    "topics load": "{seed} --rename t=loaded.{n}",
+    "topics copy": "orders --rename orders=copied.{n}",
     "configs list": "",
     "configs describe": "--topic orders --all",
     "configs set": "--topic orders retention.ms=100000",
@@ -308,6 +311,7 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]
     log_dir, file, seven = folder / "data", folder / "meta.properties", folder / "seven"
     file.write_text("version=1\n")
     seven.write_text("exit 7\n")
+    (seed := folder / "seed").write_text('{"topic": "t", "value": "v"}\n')
     password = folder / "password"
     password.write_text("secret\n")
     settings = {"log.dirs": str(log_dir)}
@@ -318,6 +322,7 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]
             "log_dir": str(log_dir),
             "file": str(file),
             "seven": str(seven),
+            "seed": str(seed),
             "password": str(password),
         }
 
