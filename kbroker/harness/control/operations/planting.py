@@ -15,10 +15,10 @@ from kbroker.common.clock import SystemClock
 from kbroker.common.text import count_text
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.seed import extent_of
-from kbroker.harness.control.seeded.comparing import Comparison, Conflict
-from kbroker.harness.control.seeded.notes import open_notes
 from kbroker.wire.codes import ConfigSource
 
+from .seeded.comparing import Comparison, Conflict
+from .seeded.notes import open_notes
 from .topics import create_all
 from .writing import write_entries, write_exported
 
@@ -27,8 +27,9 @@ if TYPE_CHECKING:
     from kbroker.common.inputs import TopicArgument
     from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.seed import Extent
-    from kbroker.harness.control.seeded.comparing import Plan
-    from kbroker.harness.control.seeded.notes import Notes
+
+    from .seeded.comparing import Plan
+    from .seeded.notes import Notes
 
 logger = logging.getLogger("kbroker.seed")
 

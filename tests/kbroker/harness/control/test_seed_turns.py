@@ -9,7 +9,7 @@ import trio
 
 from kbroker.controller.topic_names import SEED_TOPIC
 from kbroker.harness.control.operations import planting
-from kbroker.harness.control.seeded import turns
+from kbroker.harness.control.operations.seeded import turns
 from kbroker.local.cluster.layout import FreePorts
 from kbroker.testing import BrokerFailed, ControlError
 from tests.kbroker.services.web import serving
