@@ -91,8 +91,8 @@ def _synced(way: str, title: str, ratio=None, single=None, pipelined=None):
 
 
 def _paced(name: str, title: str, delay_ms: float | None):
-    yield _row(f"slow-disk.{name}.rate", f"slow disk: {title}", "/s", 0, limit=950)
-    yield _row(f"slow-disk.{name}.delay", "their median delay", "ms", 0, limit=delay_ms)
+    yield _row(f"slow-disk.{name}.rate", title, "/s", 0, limit=950)
+    yield _row(f"slow-disk.{name}.delay", f"{title}: median delay", "ms", 0, limit=delay_ms)
 
 
 def _pauses(way: str, event: str):
@@ -160,8 +160,8 @@ PARTS = {
         (
             *_synced("on", "synced", 1.3, 1.1, 4),
             *_synced("off", "unsynced"),
-            *_paced("paced", "librdkafka sends 1,000 records a second", 3 * SYNC_MS),
-            *_paced("cluster", "the same on three nodes", None),
+            *_paced("paced", "slow disk: librdkafka sends 1,000 records a second", 3 * SYNC_MS),
+            *_paced("cluster", "slow disk: the same on three nodes", None),
             _row("slow-disk.commits", "slow disk: asynchronous commits", "/s", 0, limit=8_000),
             _row("slow-disk.first", "slow disk: first records to 100 partitions", "s", limit=0.2),
             _row("slow-disk.java", "slow disk: Java writes to 100 partitions", "MB/s", 1, limit=20),

@@ -66,7 +66,7 @@ class Sizes:
     synced_warm_ups_max: int = 8  # for each topic
     pipelined: int = 8_000  # single records or commits of a run
     pipelined_ms_max: int = 1_000  # of a run on the real disk
-    slow_run_ms: int = 2_000  # on the slow disk
+    slow_run_ms: int = 1_500  # on the slow disk
     slow_rounds: int = 3
     slow_partitions: int = 100
     replicated_bytes: int = 100_000_000  # of a run
