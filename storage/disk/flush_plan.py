@@ -53,11 +53,11 @@ class FlushPlan:
         After DiskFull, including OutOfDescriptors, no sync has failed: call `flush.abandon_flush`
         and retry later. After any other error, call `Log.fail`.
         """
-        syncs = [partial(_sync, file.fsync) for file in self.files]
-        syncs += (partial(_sync, partial(self._sync_path, each)) for each in self.paths)
-        syncs += (partial(_sync, partial(self._sync_names, each)) for each in self.directories)
-        # It comes first, because it is the only call with two syncs in a row.
-        calls = syncs if self.write_epochs is None else [self._write_epochs, *syncs]
+        calls: list[Callable[[], None]] = [partial(_sync, file.fsync) for file in self.files]
+        calls += (partial(_sync, partial(self._sync_path, each)) for each in self.paths)
+        calls += (partial(_sync, partial(self._sync_names, each)) for each in self.directories)
+        if self.write_epochs is not None:
+            calls.insert(0, self._write_epochs)  # first, since only it has two syncs in a row
         try:
             if len(calls) == 1:
                 calls[0]()
