@@ -32,9 +32,10 @@ ACKS = {"all": ALL_REPLICAS, "-1": ALL_REPLICAS, "1": 1, "0": 0}
 
 _EPILOG = """\
 Each line is a record. A file is checked whole before its first record is sent, also against the
-topic's limits. From a pipe or a terminal, records are sent as they arrive, and an error says how
-many were stored and how to go on. A pipe's records with a schema (docs/schemas.md) wait until all
-of them match it. With `--acks all`, the default, the producer is idempotent.
+topic's limits. Its records wait in a temporary file, but a file above 256 MiB is read twice. From a
+pipe or a terminal, records are sent as they arrive, and an error says how many were stored and how
+to go on. A pipe's records with a schema (docs/schemas.md) wait until all of them match it. With
+`--acks all`, the default, the producer is idempotent.
 
 A topic that the command creates gets the partitions that the records name.
 
