@@ -131,16 +131,8 @@ def test_after_an_election_the_first_copy_must_still_be_in_the_log(story, epoch,
     assert story.levels() == levels
 
 
-@pytest.mark.slow
-@pytest.mark.kafka(topics={"orders": 2}, check=True)
-@pytest.mark.parametrize(
-    ("in_flight", "refusal", "late_error", "copies"),
-    [(5, REFUSAL, LATE, 2), (1, REFUSAL, LATE, 1), (5, REFUSAL, {}, 1), (5, {}, LATE, 1)],
-    ids=["both rules", "one request in flight", "only the refusal", "only the late error"],
-)
-def test_librdkafka_stores_a_record_twice_only_with_both_rules_and_several_requests_in_flight(
-    kafka, in_flight, refusal, late_error, copies
-):
+def refuse_the_first_batch_in_flight(kafka, in_flight, refusal, late_error, meanwhile=lambda: None):
+    """Let librdkafka write through these faults, and return the values of both partitions."""
     config = Clients(kafka).config(
         enable_idempotence=True,
         max_in_flight_requests_per_connection=in_flight,
@@ -170,10 +162,38 @@ def test_librdkafka_stores_a_record_twice_only_with_both_rules_and_several_reque
     until(partial(has_sent, 2))
     producer.produce("orders", "tea", partition=1)
     until(partial(has_sent, 3))
+    meanwhile()
     held.release()
     assert producer.flush(TIMEOUT_S) == 0
+    return [[each.value for each in kafka.records("orders", partition=at)] for at in range(2)]
 
-    stored = [[each.value for each in kafka.records("orders", partition=at)] for at in range(2)]
+
+@pytest.mark.slow
+@pytest.mark.kafka(topics={"orders": 2}, check=True)
+@pytest.mark.parametrize(
+    ("in_flight", "refusal", "late_error", "copies"),
+    [(5, REFUSAL, LATE, 2), (1, REFUSAL, LATE, 1), (5, REFUSAL, {}, 1), (5, {}, LATE, 1)],
+    ids=["both rules", "one request in flight", "only the refusal", "only the late error"],
+)
+def test_librdkafka_stores_a_record_twice_only_with_both_rules_and_several_requests_in_flight(
+    kafka, in_flight, refusal, late_error, copies
+):
+    stored = refuse_the_first_batch_in_flight(kafka, in_flight, refusal, late_error)
     assert stored == [[b"first", b"refused", b"next"], [b"first", *[b"tea"] * copies]]
     found = [(each.rule, each.partition, each.offsets) for each in kafka.findings(clear=True)]
     assert found == [("stored-twice", 1, [1, 2])] * (copies - 1)
+
+
+@pytest.mark.slow
+@pytest.mark.kafka(topics={"orders": 2})
+def test_librdkafka_stores_no_record_twice_if_a_batch_overtakes_another_at_a_new_leader(
+    kafka_cluster,
+):
+    def elect_again():
+        for node in (2, 1):
+            kafka_cluster.move_leader("orders", 0, to=node)
+
+    for partition in range(2):
+        kafka_cluster.move_leader("orders", partition, to=1)
+    stored = refuse_the_first_batch_in_flight(kafka_cluster, 5, {"error": MOVED}, LATE, elect_again)
+    assert stored == [[b"first", b"refused", b"next"], [b"first", b"tea"]]
