@@ -39,7 +39,7 @@ async def last_subscribed(hub: Hub, cluster: Cluster, described: GroupDescriptio
                 regexes[consumer] = body["subscribed_topic_regex"]
     found = {name for each in names.values() for name in each}
     # The coordinator resolves the expressions of members, and applies their ACLs.
-    for regex in set(regexes.values()) - {"", *described.patterns}:
+    for regex in sorted(set(regexes.values()) - {"", *described.patterns}):
         await cluster.refresh(None)
         with suppress(PatternError):  # the coordinator has refused it too
             pattern = Pattern(regex)
