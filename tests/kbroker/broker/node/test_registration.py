@@ -50,9 +50,13 @@ class SlowDisk(SimDisk):
 
     fsync_s = 0.0
 
+    def __init__(self, rng) -> None:
+        super().__init__(rng)
+        self._token = trio.lowlevel.current_trio_token()  # which the flusher's threads lack
+
     def call(self, operation: str, path: str, part: Callable[[], object] | None = None) -> None:
         if operation == "fsync" and threading.current_thread() is not threading.main_thread():
-            trio.from_thread.run(trio.sleep, self.fsync_s)
+            trio.from_thread.run(trio.sleep, self.fsync_s, trio_token=self._token)
         super().call(operation, path, part)
 
 
