@@ -37,6 +37,11 @@ class ClosedLog(NamedTuple):
     topic_id: bytes | None  # release 0.15 does not record it
 
     @property
+    def shortened(self) -> set[int]:
+        """The base offsets of the segments that have shrunk or are missing."""
+        return {base for base, size in self.changed.items() if (size or 0) < self.sizes[base]}
+
+    @property
     def is_damaged(self) -> bool:
         """Whether segments have changed, other than by the deletion of the oldest ones."""
         kept = [base for base in self.sizes if self.changed.get(base, 0) is not None]

@@ -72,6 +72,7 @@ def open_log(
     deletions: Deletions | None = None,
     checkpoint_queue: dict[Log, None] | None = None,
     keeps_synced: bool = False,
+    is_copy: bool = False,
     owner: LogOwner = DEFAULT_OWNER,
     spend_reserve_on: Callable[[Callable[[], object]], object] = call,
 ) -> Log:
@@ -83,9 +84,9 @@ def open_log(
     files wait in `deletions`, which logs may share. The log adds itself to `checkpoint_queue` when
     its recovery point or log start offset may have changed.
 
-    Damage below the recovery point, which no crash causes, is an error with `keeps_synced`.
-    Otherwise the log is truncated there, as in Kafka. After a crash a log continues past missing
-    offsets, as in Kafka, but ends at the gap with `keeps_synced`.
+    Damage below the recovery point, which no crash causes, is an error. Only a future log, or one
+    that `is_copy` of other brokers' replicas, is truncated there as in Kafka. After a crash a log
+    continues past missing offsets, as in Kafka, but a Raft log (`keeps_synced`) ends at the gap.
 
     Raises DiskError if the disk fails, and CorruptFile for damage that is not repaired.
     """
@@ -93,7 +94,16 @@ def open_log(
     if parsed is None:
         raise UnknownLogDirectory(f"{directory} is not the directory of a partition")
     recorded = _Recorded(clean, closed, recovery_point, log_start_offset, high_watermark)
-    opening = _Opening(disk, directory, config, recorded, now_ms, rng, keeps_synced=keeps_synced)
+    opening = _Opening(
+        disk,
+        directory,
+        config,
+        recorded,
+        now_ms,
+        rng,
+        keeps_synced=keeps_synced,
+        is_copy=is_copy or bool(parsed.mark),
+    )
     with opening.released_after_error():
         if disk.is_dir(directory):
             opening.load(is_identified=is_identified)
@@ -147,6 +157,11 @@ class _Recorded(NamedTuple):
         closed_at = self.closed.end_offset if self.closed else 0
         return max(self.synced_offset, self.high_watermark, closed_at)
 
+    @property
+    def shortened(self) -> set[int]:
+        """The base offsets of the segments that have shrunk or gone since a clean stop."""
+        return self.closed.shortened if self.closed else set()
+
 
 class _Opening:
     """A log that is being opened: `create` or `load` prepares its files, then `build_log` runs."""
@@ -161,6 +176,7 @@ class _Opening:
         rng: Random,
         *,
         keeps_synced: bool,
+        is_copy: bool,
     ) -> None:
         self._disk = disk
         self._directory = directory
@@ -169,6 +185,7 @@ class _Opening:
         self._now_ms = now_ms
         self._rng = rng
         self._keeps_synced = keeps_synced
+        self._is_copy = is_copy
         self._found = FoundSegments(disk, directory, config, now_ms, rng)
         self._had_segments = False
         self._end_offset = self._recovery_point = recorded.log_start_offset
@@ -292,9 +309,9 @@ class _Opening:
         if not self._had_segments:
             found.add_empty(recorded.log_start_offset)
         if recorded.closed is not None and recorded.closed.changed:
-            from .lost_records import keep_whole_batches, shortened_ranges  # most starts do without
+            from .lost_records import keep_whole_batches  # most starts do without
 
-            shortened = {each.start_offset for each in shortened_ranges(recorded.closed)}
+            shortened = recorded.shortened
             for segment in found.segments[:-1]:
                 if segment.base_offset in shortened:
                     keep_whole_batches(segment)
@@ -360,7 +377,8 @@ class _Opening:
             self._found,
             now_ms=self._now_ms,
             producer_expiration_ms=self._config.producer_id_expiration_ms,
-            synced_to=self._recorded.synced_offset if self._keeps_synced else 0,
+            synced_to=0 if self._is_copy else self._recorded.synced_offset,
+            shortened=self._recorded.shortened,
             drops_from=drops_from,
             trusted_below=trusted_below,
             is_raft_log=self._keeps_synced,

@@ -68,12 +68,8 @@ def report_gaps(
 
 def shortened_ranges(closed: ClosedLog) -> list[Gap]:
     """Return the offsets of each segment before the last that has shrunk since a clean stop."""
-    return [
-        Gap(base_offset, end_offset)
-        for base_offset, end_offset in pairwise(closed.sizes)
-        if base_offset in closed.changed
-        and (closed.changed[base_offset] or 0) < closed.sizes[base_offset]
-    ]
+    shortened = closed.shortened
+    return [Gap(*offsets) for offsets in pairwise(closed.sizes) if offsets[0] in shortened]
 
 
 def read_certain_gaps(disk: Disk, directory: str) -> list[Gap]:

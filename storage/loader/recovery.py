@@ -6,11 +6,15 @@ The log is truncated at the first invalid byte, and later segments are removed. 
 producers are rebuilt from the rest, and missing leader epochs are added. All removed data is set
 aside (`quarantine`). Only derived files, the indexes and producer snapshots, are overwritten or
 deleted.
+
+No crash tears a synced write. So unlike in Kafka, damage below the recovery point is an error,
+unless the records can be copied again.
 """
 
 from __future__ import annotations
 
 import logging
+import shlex
 from contextlib import nullcontext, suppress
 from typing import TYPE_CHECKING
 
@@ -33,6 +37,7 @@ from kbroker.storage.record.batch import MAGIC
 from kbroker.storage.segment.log_segments import Segments
 
 if TYPE_CHECKING:
+    from collections.abc import Container
     from contextlib import AbstractContextManager
 
     from kbroker.storage.disk.interface import Disk
@@ -64,17 +69,19 @@ class Recovery:
         now_ms: int,
         producer_expiration_ms: int,
         synced_to: int,
+        shortened: Container[int],
         drops_from: int,
         trusted_below: int,
         is_raft_log: bool,
     ) -> None:
         """Prepare to recover `found`, which is modified in place.
 
-        Damage below `synced_to` is an error. Truncating a segment at or after `drops_from` drops
-        all later ones. A Raft log also ends at a gap, and at a leader epoch that goes back. The
-        next start may trust the indexes of segments that start below `trusted_below`, even if this
-        recovery is interrupted, so they are replaced atomically. The others are overwritten, which
-        is faster.
+        Damage below `synced_to` is an error, except in the segments whose base offsets are in
+        `shortened`, which are known to have lost their ends. Truncating a segment at or after
+        `drops_from` drops all later ones. A Raft log also ends at a gap, and at a leader epoch that
+        goes back. The next start may trust the indexes of segments that start below
+        `trusted_below`, even if this recovery is interrupted, so they are replaced atomically. The
+        others are overwritten, which is faster.
         """
         self._disk = disk
         self._directory = directory
@@ -82,6 +89,7 @@ class Recovery:
         self._now_ms = now_ms
         self._producer_expiration_ms = producer_expiration_ms
         self._synced_to = synced_to
+        self._shortened = shortened
         self._drops_from = drops_from
         self._trusted_below = trusted_below
         self._is_raft_log = is_raft_log
@@ -144,7 +152,9 @@ class Recovery:
                 producers.map_end_offset = segment.base_offset
                 producers.take_snapshot()
             with self._rewriting_indexes(segment):
-                end_offset = self._recover_segment(segment, suspects[slot + 1 :], epoch_replay)
+                end_offset = self._recover_segment(
+                    segment, suspects[slot + 1 :], epoch_replay, log_start_offset
+                )
             if segment is self._found.segments[-1]:
                 break
         producers.map_end_offset = end_offset
@@ -204,7 +214,11 @@ class Recovery:
         )
 
     def _recover_segment(
-        self, segment: LogSegment, behind: list[LogSegment], epoch_replay: EpochReplay
+        self,
+        segment: LogSegment,
+        behind: list[LogSegment],
+        epoch_replay: EpochReplay,
+        log_start_offset: int,
     ) -> int:
         """Truncate a segment's invalid tail, reindex the rest, and return the next offset.
 
@@ -229,7 +243,12 @@ class Recovery:
                 end_offset = header.next_offset
                 end_position = position + header.size_bytes
         except (CorruptBatch, InvalidRecord) as error:
-            self._end_at(end_offset, error)
+            if self._is_raft_log:
+                self._end_at(end_offset, error)
+            lost_from = max(end_offset, log_start_offset)
+            lost_to = min(self._synced_to, behind[0].base_offset) if behind else self._synced_to
+            if lost_from < lost_to and segment.base_offset not in self._shortened:
+                raise _damaged_segment(segment, end_position, lost_from) from error
             # Drop later segments before truncating, or a crash could leave them in place.
             if segment.base_offset >= self._drops_from:
                 self._drop(behind, f"the log is cut at offset {end_offset}")
@@ -331,3 +350,16 @@ class Recovery:
 
     def _path(self, file: str) -> str:
         return f"{self._directory}/{file}"
+
+
+def _damaged_segment(segment: LogSegment, position: int, offset: int) -> CorruptFile:
+    """Build the error for damage to synced records that have no other replica."""
+    path = segment.path(file_names.LOG)
+    return CorruptFile(
+        path,
+        f"the batch at position {position} was damaged after it was synced. The partition has no "
+        "other replica, so it stays offline. Stop the broker, and restore the file. Or keep a copy "
+        f"elsewhere, and give up its records from offset {offset} on: truncate -s {position} "
+        f"{shlex.quote(path)}. If it is the last segment, new records then reuse those offsets, "
+        "so reset the groups that have read further",
+    )

@@ -386,6 +386,7 @@ class LogDir:
             deletions=self.deletions,
             checkpoint_queue=checkpoints.queue,
             keeps_synced=keeps_synced,
+            is_copy=is_copy,
             owner=owner,
             spend_reserve_on=self.reserve.spend_on,
         )

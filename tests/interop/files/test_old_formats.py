@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -135,6 +136,9 @@ def test_kbroker_and_apache_kafka_serve_the_same_records_from_old_format_logs(
             (folder / "data" / ".kafka_cleanshutdown").unlink()
             torn = folder / "data" / "torn-0" / f"{BASES[1]:020d}.log"
             torn.write_bytes(torn.read_bytes()[:-30])
+            points = folder / "data" / "recovery-point-offset-checkpoint"
+            # Only a write that was not synced can be torn.
+            points.write_text(re.sub(r"torn 0 \d+", "torn 0 0", points.read_text("ascii")), "ascii")
         before = logs(folder / "data")
         broker = kind(folder, SETTINGS)
         try:

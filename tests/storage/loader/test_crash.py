@@ -76,6 +76,8 @@ class World:
         self.flushed = 0  # must be there up to here, exclusive
         self.start = 0  # may have been deleted up to here, exclusive
         self.resumed = 0  # where the log resumed after its last power loss
+        # Only a follower truncates, and a crash meanwhile can tear a batch that was synced.
+        self.is_truncating = False
         self.epoch = 0
         self.sequences: dict[int, int] = {}
         self.log_dir: LogDir
@@ -89,7 +91,10 @@ class World:
         self.log_dir = open_log_dir(self.disk, PATH, rng=self.rng, now_ms=self.now_ms, node_id=1)
         if self.log_dir.meta is None:
             self.log_dir.format(MetaProperties("cluster", 1, TOPIC_ID))
-        self.log = self.log_dir.open_log("t", 0, self.config, now_ms=self.now_ms, topic_id=TOPIC_ID)
+        self.log = self.log_dir.open_log(
+            "t", 0, self.config, now_ms=self.now_ms, topic_id=TOPIC_ID, is_copy=self.is_truncating
+        )
+        self.is_truncating = False
 
     # Steps.
 
@@ -186,12 +191,14 @@ class World:
         offset = self.rng.choice(offsets)
         self.flushed = min(self.flushed, offset)
         before = self.history
+        self.is_truncating = True
         truncate_to(self.log, offset, self.now_ms)
         self.history = [batch for batch in before if batch.end_offset <= offset]
         self.start = min(self.start, offset)
         self.resumed = min(self.resumed, offset)
         self._forget_sequences()
         self.log_dir.checkpoints.write_offsets()
+        self.is_truncating = False
         self.bump_epoch()
 
     def delete_records(self) -> None:
