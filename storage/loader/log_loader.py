@@ -75,6 +75,7 @@ def open_log(
     is_copy: bool = False,
     owner: LogOwner = DEFAULT_OWNER,
     spend_reserve_on: Callable[[Callable[[], object]], object] = call,
+    finishes_recovery: bool = True,
 ) -> Log:
     """Open or create the log in `directory` (`.../topic-3`).
 
@@ -88,6 +89,7 @@ def open_log(
     that `is_copy` of other brokers' replicas, is truncated there as in Kafka. After a crash a log
     continues past missing offsets, as in Kafka, but a Raft log (`keeps_synced`) ends at the gap.
 
+    Without `finishes_recovery`, the caller must call `finish_recovery` before the log is used.
     Raises DiskError if the disk fails, and CorruptFile for damage that is not repaired.
     """
     parsed = file_names.parse_partition_dir(directory.rpartition("/")[2])
@@ -126,8 +128,10 @@ def open_log(
             flush(log)  # first, since nothing would repeat the recovery without that file
             disk.unlink(f"{directory}/{file_names.GAPS}")
             log.directory.sync()
-        if opening.is_recovered:
-            _finish_recovery(log)
+        if opening.is_recovered and finishes_recovery:
+            finish_recovery(log)
+        elif opening.is_recovered:
+            release_descriptors(log)
         if (
             topic_id is not None
             and not is_identified
@@ -420,8 +424,8 @@ def _fit_to_segments(log: Log) -> None:
         release_descriptors(log)
 
 
-def _finish_recovery(log: Log) -> None:
-    """Sync the records that `flush.messages` promises, and close the files."""
+def finish_recovery(log: Log) -> None:
+    """Sync the records that `flush.messages` promises, and close the files. Raises DiskError."""
     if log.unflushed_records >= log.config.flush_messages:
         # The kill may have prevented the flush of these records, and a retry of them is
         # acknowledged without one. Only sync: a whole flush would also write the leader epochs,

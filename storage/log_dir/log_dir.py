@@ -27,14 +27,14 @@ from kbroker.storage.disk.interface import raise_worst
 from kbroker.storage.disk.reserved_space import Reserve
 from kbroker.storage.errors import CaseCollision, CorruptFile, DiskError, DiskFull, StorageError
 from kbroker.storage.loader.clean_shutdown_sizes import ClosedLogs
-from kbroker.storage.loader.log_loader import open_log
+from kbroker.storage.loader.log_loader import finish_recovery, open_log
 from kbroker.storage.log import lifecycle
 from kbroker.storage.log.owner import DEFAULT_OWNER
 
 from .offset_checkpoints import OffsetCheckpoints
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
     from random import Random
 
     from kbroker.storage.checkpoint.checkpoint_files import Partition
@@ -239,7 +239,7 @@ class LogDir:
         """Return a call that opens a stored log which may need a recovery. Else use `open_log`.
 
         The call blocks, and may run in a thread while the other logs are in use. Pass its result
-        to `add_log`. It raises like `open_log`.
+        to `sync_recovered`, and then to `add_log`. It raises like `open_log`.
         """
         path = self.logs.found.get(key)
         closed = None if path is None else self.closed_logs.by_path.get(path)
@@ -258,7 +258,25 @@ class LogDir:
             topic_id=topic_id,
             is_identified=stored == topic_id,
             is_copy=is_copy,
+            finishes_recovery=False,
         )
+
+    def sync_recovered(self, logs: Sequence[Log]) -> dict[Log, DiskError]:
+        """Sync logs from `plan_recovery` together. Return those that failed, which are closed.
+
+        Blocks, and may run in a thread.
+        """
+        failed = {}
+
+        def finish(log: Log) -> None:
+            try:
+                finish_recovery(log)
+            except DiskError as error:
+                failed[log] = error
+                log.fail(error)
+
+        raise_worst(self._disk.run_together([partial(finish, log) for log in logs]))
+        return failed
 
     def add_log(self, log: Log) -> bool:
         """Add a log that was just opened. Return True if the offsets must be checkpointed first."""
@@ -365,6 +383,7 @@ class LogDir:
         keeps_synced: bool = False,
         is_copy: bool = False,
         owner: LogOwner = DEFAULT_OWNER,
+        finishes_recovery: bool = True,
     ) -> Log:
         """Open a log with its checkpointed offsets. `start_offset` is the default log start."""
         checkpoints = self.checkpoints
@@ -389,6 +408,7 @@ class LogDir:
             is_copy=is_copy,
             owner=owner,
             spend_reserve_on=self.reserve.spend_on,
+            finishes_recovery=finishes_recovery,
         )
         is_committed = checkpoints.high_watermark(*key) >= log.log_end_offset
         if is_copy and not is_committed and not log.is_tail_known:

@@ -72,3 +72,28 @@ def test_a_stop_closes_its_logs_together():
         assert not node.errors
 
     simulate(story)
+
+
+def test_a_start_after_a_kill_syncs_its_logs_together():
+    async def story(cluster):
+        node = await written_node(cluster)
+        node.kill()
+        with in_a_row(cluster, PARTITIONS // 2):  # most are for the metadata log
+            node.start()
+            await cluster.ready()
+        assert [each.log_end_offset for each in node.partitions] == [1] * PARTITIONS
+
+    simulate(story)
+
+
+def test_a_log_whose_sync_fails_after_a_kill_is_not_served():
+    async def story(cluster):
+        node = await written_node(cluster)
+        node.kill()
+        for _ in range(100):  # each change of its state is another attempt
+            node.disk.fail_next("fsync", path_part="/t-3/")
+        node.start()
+        await cluster.ready()
+        assert {each.index for each in node.partitions} == set(range(PARTITIONS)) - {3}
+
+    simulate(story)

@@ -11,7 +11,7 @@ import logging
 import os
 from contextlib import suppress
 from functools import lru_cache, partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
@@ -19,7 +19,13 @@ from kbroker.common import descriptors
 from kbroker.config import log_config
 from kbroker.controller.image.parts import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
 from kbroker.controller.topic_names import CLUSTER_METADATA
-from kbroker.storage.errors import CaseCollision, DiskError, DiskFull, OutOfDescriptors
+from kbroker.storage.errors import (
+    CaseCollision,
+    DiskError,
+    DiskFull,
+    OutOfDescriptors,
+    StorageError,
+)
 from kbroker.storage.file_names import STRAY_DIR
 from kbroker.storage.log.lifecycle import release_descriptors
 from kbroker.storage.log.owner import DefaultOwner
@@ -29,12 +35,11 @@ from .error_log import ErrorLog
 from .failure_reports import FailureReports
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.common.clock import Clock
     from kbroker.config import DynamicConfigs
-    from kbroker.storage.errors import StorageError
     from kbroker.storage.log.unified_log import Log
     from kbroker.storage.log_dir.log_dir import LogDir
 
@@ -52,6 +57,15 @@ class UnknownLogDir(Exception):
 
 class OfflineLogDir(Exception):
     """The requested log directory, or one that may hold the log, has failed."""
+
+
+class StoredReplica(NamedTuple):
+    """A replica whose log may be on disk. `is_copy` means that other brokers have replicas too."""
+
+    topic: str
+    partition: int
+    topic_id: bytes
+    is_copy: bool
 
 
 class LogStore(DefaultOwner):
@@ -80,6 +94,8 @@ class LogStore(DefaultOwner):
         self._cordoned = cordoned
         self._preferred: dict[tuple[str, int], str] = {}
         self._released_to = 0
+        # The results of `recover_ahead`. None stands for a log that needs no recovery.
+        self._recovered: dict[tuple[str, int], tuple[LogDir, Log] | StorageError | None] = {}
         # A topic's partitions are opened in a row, and topics without overrides share one config.
         self._log_config = lru_cache(maxsize=1)(log_config)
         # Checkpoints are written in threads, in the order in which they were made.
@@ -235,28 +251,51 @@ class LogStore(DefaultOwner):
                 if not isinstance(error, DiskFull):
                     self.report_failure(error.log_dir)
 
-    async def recover(
-        self, topic: str, index: int, topic_id: bytes, configs: DynamicConfigs, *, is_copy: bool
-    ) -> Log | None:
+    async def recover_ahead(
+        self, replicas: Iterable[StoredReplica], configs: DynamicConfigs
+    ) -> None:
+        """Do the work of `recover` for several logs, so that their syncs run together.
+
+        `recover` must then be called for each. The logs are read in turn, since more threads would
+        starve the event loop, on which the node votes and sends heartbeats meanwhile.
+        """
+        unsynced: dict[LogDir, list[Log]] = {}
+        for topic, index, topic_id, is_copy in replicas:
+            directory = self.holder(topic, index)
+            if directory is None:
+                continue
+            if descriptors.is_short():
+                self.release_descriptors()
+            config, now_ms = self._log_config(configs.topic(topic)), self._clock.wall_ms()
+            self._recovered[topic, index] = None
+            try:
+                recovery = directory.plan_recovery(
+                    (topic, index), config, now_ms=now_ms, topic_id=topic_id, is_copy=is_copy
+                )
+                if recovery is not None:
+                    log = await trio.to_thread.run_sync(recovery)
+                    self._recovered[topic, index] = directory, log
+                    unsynced.setdefault(directory, []).append(log)
+            except StorageError as error:
+                self._recovered[topic, index] = error
+        for directory, logs in unsynced.items():
+            failed = await trio.to_thread.run_sync(directory.sync_recovered, logs)
+            self._recovered |= {(log.topic, log.partition): failed[log] for log in failed}
+
+    async def recover(self, replica: StoredReplica, configs: DynamicConfigs) -> Log | None:
         """Open a stored log in a thread if it may need a recovery, and else return None.
 
-        Meanwhile the node votes and sends heartbeats. Raises like `open`.
+        Raises like `open`.
         """
-        directory = self.holder(topic, index)
-        if directory is None:
-            return None
-        if descriptors.is_short():
-            self.release_descriptors()
-        config, now_ms = self._log_config(configs.topic(topic)), self._clock.wall_ms()
-        try:
-            recovery = directory.plan_recovery(
-                (topic, index), config, now_ms=now_ms, topic_id=topic_id, is_copy=is_copy
-            )
-            if recovery is None:
-                return None
-            log = await trio.to_thread.run_sync(recovery)
-        except OutOfDescriptors:
+        key = replica.topic, replica.partition
+        if key not in self._recovered:
+            await self.recover_ahead([replica], configs)
+        recovered = self._recovered.pop(key, None)
+        if recovered is None or isinstance(recovered, OutOfDescriptors):
             return None  # `open` closes other files, which a thread must not do
+        if isinstance(recovered, StorageError):
+            raise recovered
+        directory, log = recovered
         log.owner = self
         if self.directory_of(log) is not None and directory.add_log(log):
             await self.write_offset_checkpoints(directory)

@@ -17,12 +17,12 @@ from __future__ import annotations
 import logging
 from dataclasses import replace
 from functools import partial
-from itertools import chain
+from itertools import batched, chain, starmap
 from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
 
-from kbroker.broker.log_dirs.store import OfflineLogDir
+from kbroker.broker.log_dirs.store import OfflineLogDir, StoredReplica
 from kbroker.broker.partitions.partition import NO_LEADER_EPOCH, Partition
 from kbroker.broker.replication.unfinished_copies import finish_copy
 from kbroker.config import log_config
@@ -52,6 +52,7 @@ if TYPE_CHECKING:
     from kbroker.storage.log_dir.log_dir import LogDir
 
 FAILED_AGAIN_MAX: Final = 16
+RECOVERED_TOGETHER_MAX: Final = 64
 
 log = logging.getLogger("kbroker.publisher")
 
@@ -139,9 +140,16 @@ class Publisher:
             changed = {key: topic.partitions for key, topic in image.topics_by_id.items()}
         await self._configure(delta)
         turns = Turns(ORDINARY_LOGS)
-        for topic_id, indexes in changed.items():
-            topic = image.topics_by_id[topic_id]
-            for index in sorted(indexes):
+        partitions = (
+            (image.topics_by_id[topic_id], index)
+            for topic_id, indexes in changed.items()
+            for index in sorted(indexes)
+        )
+        for some in batched(partitions, RECOVERED_TOGETHER_MAX, strict=False):
+            if not self.has_opened_logs:
+                ours = (each for each in some if self._is_unopened(*each))
+                await self._store.recover_ahead(starmap(_stored, ours), self._configs)
+            for topic, index in some:
                 await turns.step()
                 await self._store.forget_predecessor(topic.name, index)
                 await self._follow(topic, index, image.metadata_version)
@@ -175,6 +183,10 @@ class Publisher:
                     await self._follow(topic, index, image.metadata_version)
                     failures += (topic_id, index) in self._awaiting_space
 
+    def _is_unopened(self, topic: TopicImage, index: int) -> bool:
+        is_ours = self._node_id in topic.partitions[index].replicas
+        return is_ours and self._table.get(topic.name, index) is None
+
     def _state_of(self, topic: TopicImage, index: int) -> PartitionImage:
         """Return the partition's state, without leadership if another process has taken this id."""
         state = topic.partitions[index]
@@ -191,7 +203,7 @@ class Publisher:
                 return
             assigned = state.directory_of(self._node_id)
             try:
-                opened = await self._open(topic, index, assigned, is_copy=len(state.replicas) > 1)
+                opened = await self._open(topic, index, assigned)
             except OfflineLogDir as error:
                 if self._store.error_log.is_news(str(error)):
                     log.warning(
@@ -258,14 +270,17 @@ class Publisher:
             elif was_leader:
                 coordinator.on_resigned(index)
 
-    async def _open(self, topic: TopicImage, index: int, assigned: bytes, *, is_copy: bool) -> Log:
-        wanted = (topic.name, index, topic.topic_id, self._configs)
-        recovered = await self._store.recover(*wanted, is_copy=is_copy)
+    async def _open(self, topic: TopicImage, index: int, assigned: bytes) -> Log:
+        replica = _stored(topic, index)
+        recovered = await self._store.recover(replica, self._configs)
         if recovered is not None:
             return recovered
         if not self.has_opened_logs and self._store.holder(topic.name, index) is None:
             self.created_at_start.add((topic.topic_id, index))
-        return self._store.open(*wanted, assigned, is_copy=is_copy, exists=self._table.exists)
+        wanted = (topic.name, index, topic.topic_id, self._configs)
+        return self._store.open(
+            *wanted, assigned, is_copy=replica.is_copy, exists=self._table.exists
+        )
 
     async def _remove(self, partition: Partition, state: PartitionImage) -> None:
         """Remove a replica that is no longer assigned to this broker."""
@@ -351,6 +366,11 @@ class Publisher:
         if None in topics:
             return self._table
         return (each for name in topics if name is not None for each in self._table.of_topic(name))
+
+
+def _stored(topic: TopicImage, index: int) -> StoredReplica:
+    is_copy = len(topic.partitions[index].replicas) > 1
+    return StoredReplica(topic.name, index, topic.topic_id, is_copy)
 
 
 def _has_replica(image: MetadataImage, node_id: int, topic: str, index: int) -> bool:
