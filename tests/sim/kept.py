@@ -30,7 +30,14 @@ def without_overload(seed: int, nodes: int) -> RecordStorm:
     return replace(storm, faults=tuple(each for each in storm.all_faults if each not in added))
 
 
-EMPTIED_UNOPENED = replace(RecordStorm.of(3884097466, nodes=3), release="3.9").with_drawn_features()
+EMPTIED_UNOPENED = replace(
+    RecordStorm.of(3884097466, nodes=3),
+    release="3.9",
+    features=(
+        *(COMPACTED_TRANSACTIONS, AUTHORIZER, OPERATOR, MISTAKES, BUSY_STARTS),
+        *(DEFAULT_SYNC, RANDOM_TURNS),
+    ),
+)
 # Runs that once failed, named for the bug in the product or in the simulated clients.
 KEPT = {
     "a renewal waited for the writes of other members until its lock had expired": ShareStorm(

@@ -68,6 +68,27 @@ class Mutant(NamedTuple):
 
 MUTANTS = [
     Mutant(
+        "a batch that may overlap is acknowledged before its sync",
+        "kbroker/broker/handlers/produce.py",
+        "if self._pending_acks:\n            return DelayedProduce(",
+        "if self._pending_acks and not self._ctx.connection.may_overlap:\n"
+        "            return DelayedProduce(",
+    ),
+    Mutant(
+        "owed responses are swapped",
+        "kbroker/broker/server/owed_responses.py",
+        "frames.append(later)",
+        "frames.insert(0, later)",
+    ),
+    Mutant(
+        "batches with a producer id overlap",
+        "kbroker/broker/handlers/produce.py",
+        "if has_producer_id(entry.records):",
+        "if False:",
+        nodes=3,
+        scenario="test_all_six_batches_are_stored_once_and_their_retries_get_their_offsets",
+    ),
+    Mutant(
         "kept data is not synced by default",
         "kbroker/config/topic.py",
         "syncs = topic.broker.kbroker_log_sync and",

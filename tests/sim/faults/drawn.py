@@ -9,8 +9,6 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from tests.sim.simulator.cluster import SYNC_S
-
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -186,7 +184,7 @@ async def befall(cluster: SimCluster, fault: Fault) -> None:
             if len(node.errors) > earlier_errors:
                 await started(node)
         case "slow disk":
-            node.disk.sync_s = SYNC_S
+            node.disk.sync_s = node.disk.usual_sync_s
         case "failed sync":
             node.disk.forget_failures()
             node.kill()  # a log that has failed stays offline until a restart
@@ -214,7 +212,7 @@ async def cut_power(nodes: list[Node], rng: Random) -> None:
             node.disk.sync_s = SLOW_SYNC_S
         await trio.sleep(rng.uniform(0, 2))
         for node in slow:
-            node.disk.sync_s = SYNC_S
+            node.disk.sync_s = node.disk.usual_sync_s
     for node in nodes:
         node.lose_power(rng)
 

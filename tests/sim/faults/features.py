@@ -17,6 +17,7 @@ MISTAKES = "mistakes"  # see `mistakes.py`
 BUSY_STARTS = "changes during starts"  # see `clients/during_starts.py`
 # No flush setting, and power losses of all nodes. Other seeds set flush.messages=1, or do not sync.
 DEFAULT_SYNC = "default sync"
+PIPELINES = "pipelines on slow disks"  # see `clients/pipelines.py`
 RANDOM_TURNS = "random turns"  # every kind of simulation can have it
 SHARE = 0.5  # of the seeds, for each feature
 

@@ -80,6 +80,7 @@ HERE = "client"
 BEGAN_MS = 1_700_000_000_000  # the wall clock time at which the simulation starts
 DAY_MS = 86_400_000
 SYNC_S = (0.0002, 0.004)
+LAPTOP_SYNC_S = (0.005, 0.019)
 CALL_S = (0.000002, 0.00002)
 LIMIT_S = 3600.0
 PAUSING_SHARES = (0.1, 0.5, 1)  # of the steps that end their turn; a seed draws one
@@ -119,7 +120,7 @@ class NodeDisk(SimDisk):
         self, world: World, name: str, clock: NodeClock, is_serving: Callable[[], bool]
     ) -> None:
         super().__init__(world.rng(f"disk of {name}"))
-        self.sync_s = SYNC_S
+        self.sync_s = self.usual_sync_s = SYNC_S  # a fault changes only the first
         self.call_s = CALL_S
         self.is_gone = False  # for a process that was killed
         # When the current process last got each injected error, by its text.

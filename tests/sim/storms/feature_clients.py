@@ -6,12 +6,12 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
-from tests.sim.clients import idlers
+from tests.sim.clients import idlers, pipelines
 from tests.sim.clients.common import GROUP_KEY, TRANSACTION_KEY, until_none
 from tests.sim.clients.during_starts import DuringStarts
 from tests.sim.clients.operator.operator import Operator
 from tests.sim.faults.age import high_offsets
-from tests.sim.faults.features import AGE, BUSY_STARTS, OPERATOR
+from tests.sim.faults.features import AGE, BUSY_STARTS, OPERATOR, PIPELINES
 
 if TYPE_CHECKING:
     import trio
@@ -31,6 +31,7 @@ class FeatureClients:
         self._replicas = replicas
         self._is_aged = AGE in storm.features
         self._operator = self._during_starts = None
+        self._pipelines = pipelines.Pipelines(context) if PIPELINES in storm.features else None
         if BUSY_STARTS in storm.features:
             self._during_starts = DuringStarts(context, replicas, storm.topic_configs({}))
         if OPERATOR in storm.features:
@@ -52,6 +53,9 @@ class FeatureClients:
             await self._operator.prepare()
         if self._during_starts:
             await self._during_starts.prepare()
+        if self._pipelines:
+            configs = {"internal.segment.bytes": "3000"}
+            await self._storm.create(context, pipelines.TOPIC, len(pipelines.WHERES), configs)
 
     def start(self, clients: trio.Nursery) -> None:
         if self._is_aged:
@@ -60,9 +64,13 @@ class FeatureClients:
             clients.start_soon(self._operator.run)
         if self._during_starts:
             clients.start_soon(self._during_starts.run)
+        if self._pipelines:
+            self._pipelines.start(clients)
 
     async def check(self) -> bool:
         """Make the last checks, when all replicas are in sync. Return whether that has written."""
+        if self._pipelines:
+            await self._pipelines.check()
         if self._operator:
             await self._operator.check()
         if self._is_aged:

@@ -20,7 +20,7 @@ from tests.sim.checks import audit
 from tests.sim.checks.model import Violation
 from tests.sim.checks.quorum import Quorum
 from tests.sim.checks.replicas import Replicas
-from tests.sim.clients import table
+from tests.sim.clients import pipelines, table
 from tests.sim.clients.common import (
     Context,
     ask_for_offset,
@@ -58,10 +58,11 @@ from tests.sim.faults.features import (
     DEFAULT_SYNC,
     MISTAKES,
     OPERATOR,
+    PIPELINES,
 )
 from tests.sim.faults.mistakes import KINDS as MISTAKE_KINDS
 from tests.sim.faults.mistakes import Mistakes, kinds_with, mistakes_of, settings_with_mistakes
-from tests.sim.simulator.cluster import DATA, DAY_MS, MORE_DATA
+from tests.sim.simulator.cluster import DATA, DAY_MS, LAPTOP_SYNC_S, MORE_DATA
 from tests.sim.simulator.voters import initial_voters
 from tests.sim.storm import Storm
 
@@ -170,6 +171,8 @@ class RecordStorm(Storm):
         return wanted
 
     def prepare(self, node: Node) -> None:
+        if PIPELINES in self.features:
+            node.disk.sync_s = node.disk.usual_sync_s = LAPTOP_SYNC_S
         if MISTAKES in self.features:
             node.disk.ignores_case = Random(f"{self.seed} case").random() < 0.5
             node.format(initial_voters(node, self.voters))
@@ -177,8 +180,8 @@ class RecordStorm(Storm):
     @property
     def possible_features(self) -> tuple[str, ...]:
         if self.nodes == 1:
-            return COMPACTED_TRANSACTIONS, AGE, OPERATOR, DEFAULT_SYNC
-        return COMPACTED_TRANSACTIONS, AUTHORIZER, *OF_A_CLUSTER
+            return COMPACTED_TRANSACTIONS, AGE, OPERATOR, DEFAULT_SYNC, PIPELINES
+        return COMPACTED_TRANSACTIONS, AUTHORIZER, *OF_A_CLUSTER, PIPELINES
 
     @property
     def comparisons(self) -> Expected:
@@ -200,6 +203,8 @@ class RecordStorm(Storm):
             "a roll follows the sync of all records",
             "removal: recovery truncates at an invalid batch",
         )
+        if PIPELINES in self.possible_features:
+            wanted |= pipelines.COMPARISONS
         if self.nodes > 1:
             wanted |= audit.of_replicas(*kinds) | audit.expected("the metadata logs agree")
             wanted |= audit.OF_AUTHORIZER | audit.expected(
