@@ -70,7 +70,7 @@ class OwedResponses:
     def has_room_for(self, frame: memoryview) -> bool:
         """Return whether this request has the API of the run, and is within the limits."""
         return (
-            frame[_API_KEY] == self._api_key
+            bytes(frame[_API_KEY]) == self._api_key
             and len(self._queue) < OWED_MAX
             and self._request_bytes + len(frame) <= OWED_BYTES_MAX
             and trio.current_time() < self._queue[0].since_s + OWED_S_MAX
