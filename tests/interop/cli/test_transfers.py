@@ -7,7 +7,7 @@ from confluent_kafka import Producer
 
 from kbroker import testing
 from kbroker.compat.brokers import ApacheKafka
-from kbroker.compat.kit.waiting import TIMEOUT_S, attempts
+from kbroker.compat.kit.waiting import TIMEOUT_S
 from tests.interop.cli.conftest import kbroker
 from tests.kbroker.services.registry import shop
 from tests.kbroker.services.registry.clients import Http, record
@@ -81,9 +81,7 @@ def test_topics_with_schemas_go_to_kbroker_and_back(apache, tmp_path):
 
                 for topic, found in expected.items():
                     assert view(*ours, topic) == found
-                    for attempt in attempts():  # its configs may lag
-                        with attempt:
-                            assert view(*theirs, f"{topic}-{move.__name__}") == found
+                    assert view(*theirs, f"{topic}-{move.__name__}") == found
 
 
 def through_a_file(source, target, *options):
