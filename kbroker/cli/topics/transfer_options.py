@@ -30,8 +30,8 @@ file. If sending fails, the topics that the command has created are deleted agai
 schemas stay. An export that was cut short is refused, and so are gaps and batches.
 
 An empty topic gets the partitions and configs that it lacks. Configs that would refuse or change
-the records, such as message.timestamp.type, take effect only afterwards. These changes, and a longer
-retention, need the rights Alter and AlterConfigs.
+the records, such as message.timestamp.type, take effect only afterwards. These changes, and a
+longer retention, need the rights Alter and AlterConfigs.
 
 examples:
   kbroker topics load shop.jsonl
