@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from copy import copy
-from dataclasses import replace
 from enum import Enum, auto
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
-from kbroker.broker.requests.api import IN_HANDLER, OPEN, Api, Handler
+from kbroker.broker.requests.api import IN_HANDLER, OPEN, Api
 from kbroker.broker.requests.authorized_operations import NOT_ASKED
 from kbroker.broker.requests.results import AWAITABLE, amended, completed
 from kbroker.common.security.acl import CLUSTER_NAME, AclOperation, AclResource
@@ -63,7 +62,7 @@ def guarded(api: Api, authorizer: Authorizer) -> Api:
     def handle(request: Message, ctx: RequestContext) -> Result:
         return rule(request, Call(api, ctx, authorizer.access(ctx.connection)))
 
-    return replace(api, load=lambda: Handler(handle, api.refuse))
+    return api.handled_by(handle)
 
 
 class Call:

@@ -11,13 +11,11 @@ shown never vanishes.
 from __future__ import annotations
 
 from copy import copy
-from dataclasses import replace
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from kbroker.broker.handlers.end_txn import BUMPING_VERSION
 from kbroker.broker.handlers.find_coordinator import GROUP, TRANSACTION
-from kbroker.broker.requests.api import Handler
 from kbroker.broker.requests.results import AWAITABLE, amended, completed
 from kbroker.broker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
@@ -240,4 +238,4 @@ def _hooked(api: Api, hook: Hook) -> Api:
             return api.handle(request, ctx)
         return hook(api, request, ctx)
 
-    return replace(api, load=lambda: Handler(handle, api.refuse))
+    return api.handled_by(handle)

@@ -73,6 +73,10 @@ class Api:
     def may_overlap(self) -> MayOverlap | None:
         return self.load().may_overlap
 
+    def handled_by(self, handle: Handle) -> Api:
+        """Return this row with a wrapper of its `handle`, and with its other functions."""
+        return replace(self, load=lambda: self.load()._replace(handle=handle))
+
     @property
     def versions(self) -> str:
         """As advertised: `0-13`, or `0` alone."""

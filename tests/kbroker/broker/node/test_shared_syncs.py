@@ -5,6 +5,7 @@ import trio
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
+from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
@@ -19,6 +20,9 @@ from .retries import connect, results, send
 SYNC_S = 0.1
 COUNT = 100
 VALUES = [b"%d" % i for i in range(COUNT)]
+# These wrap the handlers.
+ACLS = {"authorizer.class.name": STANDARD_AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}
+STRICT = {"kbroker.strict": "true"}
 
 
 def writes(values):
@@ -63,16 +67,35 @@ def test_a_hundred_pipelined_batches_reach_three_replicas_within_a_few_syncs():
     simulate(story, nodes=CONTROLLER, settings=apart)
 
 
-@pytest.mark.parametrize("release", ["4.4", "3.9"])
-@pytest.mark.parametrize("flush", [None, "1"], ids=["default", "explicit flush"])
-def test_pipelined_commits_share_a_default_sync_and_the_last_one_counts(release, flush):
+@pytest.mark.parametrize("settings", [ACLS, STRICT], ids=["ACLs", "strict"])
+def test_pipelined_batches_share_a_sync_behind_a_wrapped_handler(settings):
+    async def story(cluster):
+        await created(cluster)
+        since_s = slow_down(cluster)
+        caller = await send(await connect(cluster, 1), writes(VALUES))
+        assert await results(caller, COUNT) == [(0, offset + 1) for offset in range(COUNT)]
+        assert syncs_since(since_s) < 3
+
+    simulate(story, settings=lambda _: settings)
+
+
+@pytest.mark.parametrize(
+    ("release", "flush", "more"),
+    [
+        *((release, flush, {}) for release in ("4.4", "3.9") for flush in (None, "1")),
+        pytest.param("4.4", None, ACLS, id="ACLs"),
+        pytest.param("4.4", None, STRICT, id="strict"),
+    ],
+)
+def test_pipelined_commits_share_a_default_sync_and_the_last_one_counts(release, flush, more):
     async def story(cluster):
         await created(cluster)
         find = FindCoordinatorRequest(coordinator_keys=["g"])
         await ask(cluster, 1, find, FindCoordinatorResponse)
         await trio.sleep(1)
         caller = await connect(cluster, 1)
-        await caller.call(request_for.commit("g", TOPIC, {0: 0}), OffsetCommitResponse, 8)
+        for _ in range(2):  # a strict broker refuses the first
+            await caller.call(request_for.commit("g", TOPIC, {0: 0}), OffsetCommitResponse, 8)
         since_s = slow_down(cluster)
         for offset in range(COUNT, 0, -1):
             await caller.send(request_for.commit("g", TOPIC, {0: offset}), 8)
@@ -84,7 +107,7 @@ def test_pipelined_commits_share_a_default_sync_and_the_last_one_counts(release,
         assert fetched.groups[0].topics[0].partitions[0].committed_offset == 1
         assert syncs_since(since_s) >= COUNT if flush else syncs_since(since_s) < 3
 
-    settings = {"offsets.topic.num.partitions": "1", "kbroker.release": release}
+    settings = {"offsets.topic.num.partitions": "1", "kbroker.release": release, **more}
     if flush:
         settings["log.flush.interval.messages"] = flush
     simulate(story, settings=lambda _: settings)
