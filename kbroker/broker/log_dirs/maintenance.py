@@ -185,9 +185,13 @@ class Maintenance:
         await self._checkpoint(self._store.note_offsets, self._store.offset_checkpoints)
 
     async def _checkpoint_high_watermarks(self) -> None:
+        have_moved = bool(self._store.unsaved_high_watermarks)
         await self._checkpoint(
             self._store.note_high_watermarks, self._store.high_watermark_checkpoints
         )
+        # Only below a saved recovery point can a start tell damage from a torn write.
+        if have_moved and "log.flush.offset.checkpoint.interval.ms" not in self._config.set_names:
+            await self.checkpoint_offsets()
 
     async def _checkpoint(
         self, note: Callable[[int], int], writes: Callable[[], list[Callable[[], None]]]

@@ -373,10 +373,13 @@ CASES = (
     Case("log.dir", "/elsewhere", log_dirs, [DATA], ["/elsewhere"]),
     Case("log.dirs", "/elsewhere", log_dirs, [DATA], ["/elsewhere"]),
     Case(
-        *("log.flush.offset.checkpoint.interval.ms", "1000", recovery_point, False, True),
+        *("log.flush.offset.checkpoint.interval.ms", NEVER, recovery_point, True, False),
         {"log.segment.bytes": "1048576"},
     ),
-    Case("log.flush.start.offset.checkpoint.interval.ms", "1000", start_offsets, False, True),
+    Case(
+        *("log.flush.start.offset.checkpoint.interval.ms", "1000", start_offsets, False, True),
+        {"log.flush.offset.checkpoint.interval.ms": NEVER},
+    ),
     Case("log.cleaner.enable", "false", records_left, 3, 8, COMPACTED),
     Case("log.initial.task.delay.ms", NEVER, first_offset, 4, 0, RETAINING),
     Case("log.retention.check.interval.ms", NEVER, first_offset, 4, 0, RETAINING),

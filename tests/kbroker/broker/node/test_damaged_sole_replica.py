@@ -35,7 +35,7 @@ def test_a_flipped_bit_keeps_the_partition_offline_until_the_advised_cure(caplog
                 await create_topic(client, topic, 1, 1, {})
         for number in range(100):
             assert await produce(cluster, "t", b"record %d." % number) == (ErrorCode.NONE, number)
-        await trio.sleep(2)
+        await trio.sleep(6)  # high watermarks are saved every 5 seconds
         node.kill()
         intact = bytes(node.disk.seen(SEGMENT))
         damaged = intact.replace(b"record 9.", b"record 8.")
@@ -59,9 +59,4 @@ def test_a_flipped_bit_keeps_the_partition_offline_until_the_advised_cure(caplog
         await cluster.ready()
         assert await produce(cluster, "t") == (ErrorCode.NONE, end_offset)
 
-    settings = {
-        "kbroker.log.sync": "true",
-        "log.flush.offset.checkpoint.interval.ms": "1000",
-        "log.initial.task.delay.ms": "0",
-    }
-    simulate(story, settings=settings, limit_s=200)
+    simulate(story, settings={"kbroker.log.sync": "true"}, limit_s=200)
