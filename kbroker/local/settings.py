@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.checks.roles import BROKER
+from kbroker.config.checks.roles import BROKER, has_one_controller
 from kbroker.config.files.listener_texts import without_empty_entries
 from kbroker.config.files.providers import resolve
 from kbroker.config.parsers.topic_spec import TopicSpec
@@ -116,6 +116,5 @@ def safe_minimum(settings: BrokerSettings) -> int | None:
     config, names = settings.config, settings.config.set_names
     if "min.insync.replicas" in names or has_temporary_logs(names, settings.data_dir):
         return None
-    quorum = config.controller_quorum_voters or config.controller_quorum_bootstrap_servers
-    is_alone = len(quorum) <= 1 and BROKER in config.process_roles
+    is_alone = has_one_controller(config) and BROKER in config.process_roles
     return None if is_alone and config.default_replication_factor == 1 else 2

@@ -19,6 +19,11 @@ def meets_others(config: BrokerValues) -> bool:
     return CONTROLLER not in config.process_roles or bool(controller_listeners(config))
 
 
+def has_one_controller(config: BrokerValues) -> bool:
+    """Return True if the keys name no second controller."""
+    return len(config.controller_quorum_voters or config.controller_quorum_bootstrap_servers) <= 1
+
+
 def check_roles(config: BrokerValues) -> None:
     """Raise ConfigError if the quorum or the listeners do not suit the node's roles."""
     voters = [java_integer(each.partition("@")[0]) or 0 for each in config.controller_quorum_voters]

@@ -132,6 +132,9 @@ class Calls(Protocol):
     async def read_seed_state(self) -> SeedState:
         """Return what `write_seed_notes` has stored, and the settings that concern a seed."""
 
+    async def is_only_broker(self) -> bool:
+        """Return True if the cluster has one controller, and no other broker has registered."""
+
     async def write_seed_notes(self, *, notes: SeedNotes) -> None:
         """Store which records of a seed the topics have got, durably."""
 

@@ -23,7 +23,7 @@ from kbroker.common.containment import contained
 from kbroker.common.events import LISTENER, Kind
 from kbroker.common.failures import Failures, failures_text
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.checks.roles import meets_others
+from kbroker.config.checks.roles import has_one_controller, meets_others
 from kbroker.config.parsers.listeners import (
     client_listeners,
     inter_broker_listener,
@@ -434,6 +434,10 @@ class Agent(Calls):
             notes = await trio.to_thread.run_sync(seed_notes.read, self._disk, self._metadata_dir)
         reseeded = list(config.kbroker_topics_reseed)
         return {"notes": notes, "meets_others": meets_others(config), "reseeded": reseeded}
+
+    async def is_only_broker(self) -> bool:
+        brokers = self._serving.controller.image.brokers  # a starting one is there, but fenced
+        return len(brokers) == 1 and has_one_controller(self._settings.config)
 
     async def write_seed_notes(self, *, notes: SeedNotes) -> None:
         await trio.to_thread.run_sync(seed_notes.write, self._disk, self._metadata_dir, notes)

@@ -74,14 +74,20 @@ def state(version, node):
     return json.dumps(fields)
 
 
-def test_a_node_that_no_other_can_join_creates_no_topic_of_its_own(tmp_path):
-    with started(tmp_path, *values("a")) as kafka, pytest.raises(ControlError, match="no topic"):
-        kafka.records(SEED_TOPIC)
+@pytest.mark.parametrize("is_joinable", [False, True])
+def test_a_single_broker_leaves_no_topic_of_its_own(tmp_path, joinable, is_joinable):
+    settings = joinable if is_joinable else {}
+    with started(tmp_path, *values("a"), settings=settings) as kafka:
+        assert len(kafka.records("t")) == 1
+        with pytest.raises(ControlError, match="no topic"):
+            kafka.records(SEED_TOPIC)
+    assert restart(tmp_path, *values("ab"), settings=settings) == b"ab"
 
 
 def test_the_turn_of_a_silent_node_is_taken_over(tmp_path, joinable, monkeypatch, caplog):
     monkeypatch.setattr(turns, "SILENCE_S", 0.3)
     caplog.set_level("INFO", "kbroker.seed")
+    joinable["delete.topic.enable"] = "false"  # so that the topic of the turns stays
     with started(tmp_path, *values("a"), settings=joinable) as kafka:
         assert len(kafka.records(SEED_TOPIC)) == 1
         kafka.produce(SEED_TOPIC, [state(100, 2), state(100, None)])  # only the first counts

@@ -4,6 +4,9 @@ Each record of SEED_TOPIC has a version, the node whose turn it is, and the note
 one version only the first counts, so of two nodes that take the turn at once, one learns that it
 has lost. The node whose turn it is writes a record every RENEW_S. The others take over after
 SILENCE_S without one, and by then it has given up.
+
+The only broker of a cluster takes a turn too, since others may be about to join. If none has joined
+by the end, it deletes the topic. One that joins later finds the seed's records in their topics.
 """
 
 from __future__ import annotations
@@ -16,11 +19,12 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
-from kbroker.client.admin.topics import create_topic, delete_records
+from kbroker.client.admin.topics import create_topic, delete_records, delete_topic
 from kbroker.client.errors import BrokerError, ClientError, is_retriable
 from kbroker.client.record_json.forms import GivenRecord
 from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.controller.topic_names import SEED_TOPIC
+from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations.writing import write_records
@@ -108,11 +112,16 @@ class Turn:
             await self.store()
 
     async def end(self, keeping: trio.CancelScope) -> None:
-        """Let the next node go on, and delete the older records."""
+        """Let the next node go on, and delete the records that no node needs."""
         async with self._lock:
             keeping.cancel()
         await self._append(None, self.notes)
         await delete_records(self._cluster, {_PARTITION: self._offset})  # or the next turn does
+        if await self._hub.nodes[self._node_id].ask(Calls.is_only_broker):
+            try:
+                await delete_topic(self._cluster, SEED_TOPIC)
+            except BrokerError as error:  # as with delete.topic.enable=false
+                logger.info("%s", error)
 
     def lost(self) -> ControlError:
         return ControlError(
