@@ -97,9 +97,10 @@ RUN if ! (command -v busybox && command -v curl && command -v jq && command -v n
     && groupadd --non-unique --gid 1000 appuser \
     && useradd --non-unique --uid 1000 --gid 1000 --groups 0 --shell /bin/bash appuser \
     && install -d -o 1000 -g 0 -m 775 /home/appuser /etc/kafka /etc/kafka/secrets /mnt/shared/config \
-        /var/lib/kafka /var/lib/kafka/data /var/log/kafka /bitnami /bitnami/kafka /data /kafka \
-        # Docker gives a new volume the owner of the directory that it covers, or else root.
-        /bitnami/kafka/data /tmp/kafka-logs /tmp/kraft-combined-logs \
+        /var/lib/kafka /var/log/kafka /bitnami /bitnami/kafka /data /kafka \
+    # Docker gives a new volume the owner and mode of the directory that it covers, or else root's.
+    && install -d -o 1000 -g 0 -m 770 /var/lib/kafka/data /bitnami/kafka/data /tmp/kafka-logs \
+        /tmp/kraft-combined-logs \
     # Apache's working directory is /, so health checks say ./opt/kafka/bin/kafka-topics.sh.
     && ln -s /opt /home/appuser/opt \
     # Scripts for Confluent's image expect sh to be bash. Dash would also drop variables such as

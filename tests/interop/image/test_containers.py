@@ -90,6 +90,8 @@ def test_a_mounted_file_is_read_and_confluents_script_stops_cleanly(engine, tmp_
     assert b"[KafkaServer id=7] started" in container.logs()
     written = engine.podman("exec", container.id, "cat", "/etc/kafka/kafka.properties").stdout
     assert "num.partitions=3\n" in written
+    mode = engine.podman("exec", container.id, "ls", "-ld", "/bitnami/kafka/data").stdout
+    assert mode.startswith("drwxrwx---")  # a data directory, whose partitions follow the umask
     container.stop(timeout=30)
     assert container.wait()["StatusCode"] == 0
 
