@@ -14,7 +14,7 @@ from tests.sim.simulator.cluster import DATA, simulate
 from .replicated import TOPIC, create_on, in_sync, produce
 from .several import NODES, settings, start
 
-RESERVE_BYTES = 128 << 10
+RESERVE_BYTES = 136 << 10
 PARTITIONS = 6
 FULL = (2, 3)
 
