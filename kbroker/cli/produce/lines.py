@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.cli.shared.options.arguments import parse_settings
 from kbroker.cli.shared.records.encoding import Encoder, advise_option, schema_context
+from kbroker.cli.shared.remote import access_of
 from kbroker.cli.shared.streams.line_input import LineSplitter
 from kbroker.cli.shared.streams.output import printable
 from kbroker.cli.shared.times import parse_time_ms
@@ -194,7 +195,8 @@ class Lines:
         if record.partition is not None and record.partition > partition_max:
             cure = "--repartition lets keys decide"
             if context.topic != SCHEMAS_TOPIC:  # a registry needs it to have one partition
-                cure += f", and `kbroker topics alter {context.topic} --partitions N` adds more"
+                words = "topics", "alter", context.topic, "--partitions", "N"
+                cure += f", and {access_of(self._arguments).command(*words)} adds more"
             raise UserError(
                 f"{where}: there is no partition {record.partition}. The partitions of "
                 f"{context.topic} are 0 to {partition_max}. {cure}."

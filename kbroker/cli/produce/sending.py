@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.cli.shared.records.held import Held
-from kbroker.cli.shared.remote import explaining_failure
+from kbroker.cli.shared.remote import access_of, explaining_failure
 from kbroker.cli.shared.streams.line_input import LINE_BYTES_MAX
 from kbroker.cli.shared.streams.output import count_text
 from kbroker.cli.shared.streams.progress import meter
@@ -160,20 +160,20 @@ class Sending:
         verb = "sent" if self._arguments.acks == "0" else "stored"
         stored = f"{count_text(count, 'record was', 'records were')} {verb}"
         topic, done = self._destination.topic, self._done_count
-        end = done + self._writing_count
+        end, access = done + self._writing_count, access_of(self._arguments)
         if is_known and (count == done or self._producer.partition_count == 1):
             left_out = _first(count)
             if self._lines.is_one_record_a_line:
                 left_out += f", as with `tail -n +{count + 1}`"
         else:
             left_out = f"{_first(done)} and " if done else ""
-            left_out += f"those of records {done + 1} to {end} that `kbroker consume {topic} "
-            left_out += "--until-end` shows"
+            consume = access.command("consume", topic, "--until-end")
+            left_out += f"those of records {done + 1} to {end} that {consume} shows"
         if not is_known:
             stored += f", and up to {end - count} more may be"
         way = f"send the same input in the same order, without {left_out}"
         if self._destination.is_new:
-            way = f"run `kbroker topics delete {topic}` and start again, or {way}"
+            way = f"run {access.command('topics', 'delete', topic)} and start again, or {way}"
         return f"{stored}. To go on without duplicates, {way}."
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
@@ -29,6 +29,20 @@ if TYPE_CHECKING:
 
 BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
 BOOTSTRAP_DEFAULT = "127.0.0.1:9092"
+
+
+class Access(NamedTuple):
+    """The options with which a command reaches a cluster."""
+
+    bootstrap: str
+    command_config: str | None
+
+    def command(self, *words: str) -> str:
+        """Quote a command for a message. Without the options it could change another cluster."""
+        from kbroker.system.commands import join
+
+        config = ("--command-config", self.command_config) if self.command_config else ()
+        return f"`{join(['kbroker', *words, '--bootstrap', self.bootstrap, *config])}`"
 
 
 def add_bootstrap(parser: argparse.ArgumentParser) -> None:
@@ -72,6 +86,10 @@ def command_config_of(arguments: argparse.Namespace) -> str | None:
     """Return the path of --command-config, or its default."""
     path: str | None = arguments.command_config
     return (os.environ.get(COMMAND_CONFIG_VARIABLE) or None) if path is None else path
+
+
+def access_of(arguments: argparse.Namespace) -> Access:
+    return Access(bootstrap_of(arguments), command_config_of(arguments))
 
 
 def parse_bootstrap(text: str, option: str) -> list[tuple[str, int]]:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
-from kbroker.cli.shared.remote import bootstrap_of, parse_bootstrap, with_cluster
+from kbroker.cli.shared.remote import Access, access_of, parse_bootstrap, with_cluster
 from kbroker.cli.shared.streams.progress import meter
 from kbroker.client.admin.admission import needs_of
 from kbroker.client.cluster import connect
@@ -55,8 +55,8 @@ def run(arguments: argparse.Namespace) -> None:
     if arguments.keep_schema_ids and arguments.to_registry_url is not None:
         raise UserError("--keep-schema-ids cannot be combined with --to-registry-url.")
     is_within = arguments.to_bootstrap is None
-    bootstrap = bootstrap_of(arguments) if is_within else arguments.to_bootstrap
-    addresses = parse_bootstrap(bootstrap, "--bootstrap" if is_within else "--to-bootstrap")
+    option = "--bootstrap" if is_within else "--to-bootstrap"
+    addresses = parse_bootstrap(_target_access(arguments).bootstrap, option)
     config = arguments.to_command_config
 
     async def copy(source: Cluster) -> None:
@@ -67,6 +67,13 @@ def run(arguments: argparse.Namespace) -> None:
             await _copy(source, cluster, arguments, selection)
 
     with_cluster(arguments, copy)
+
+
+def _target_access(arguments: argparse.Namespace) -> Access:
+    if arguments.to_bootstrap is not None:
+        return Access(arguments.to_bootstrap, arguments.to_command_config)
+    bootstrap, config = access_of(arguments)
+    return Access(bootstrap, arguments.to_command_config or config)
 
 
 async def _copy(
@@ -80,7 +87,7 @@ async def _copy(
             f"Topic {old!r} would be both read and written. Add --rename {old}=NEW, or name "
             "another cluster with --to-bootstrap."
         )
-    target = Target(cluster, warn, appends=arguments.append)
+    target = Target(cluster, _target_access(arguments), warn, appends=arguments.append)
     for each in slices:
         wanted = each.topic._replace(name=names[each.topic.name])
         target.add(wanted, wanted.partitions, may_expire=arguments.allow_expired)

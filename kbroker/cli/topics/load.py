@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.cli.shared.remote import with_cluster
+from kbroker.cli.shared.remote import access_of, with_cluster
 from kbroker.cli.shared.streams.progress import meter
 from kbroker.client.record_json.forms import given_record
 from kbroker.client.records.renumbering import Renumbering
@@ -47,7 +47,7 @@ async def _load(
     stack: ExitStack,
 ) -> None:
     names = new_names(arguments, {**seed.topics, **spool.needs})
-    target = Target(cluster, warn, appends=arguments.append)
+    target = Target(cluster, access_of(arguments), warn, appends=arguments.append)
     for old, new in names.items():
         needed = spool.partition_counts.get(old)
         _, count, configs = seed.topics.get(old, (old, None, {}))

@@ -25,6 +25,7 @@ from kbroker.storage.record.compression import Codec
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 
+    from kbroker.cli.shared.remote import Access
     from kbroker.client.cluster import Cluster
     from kbroker.common.inputs import TopicArgument
     from kbroker.storage.record.scanner import New
@@ -75,7 +76,7 @@ class TargetTopic:
         self.has_records = starts != await offsets_for(cluster, dict.fromkeys(partitions, END))
         self._partition_count = len(partitions)
 
-    async def prepare(self) -> None:
+    async def prepare(self, access: Access) -> None:
         """Create the topic. An empty one gets the partitions and configs that it lacks."""
         cluster, (name, count, configs) = self._cluster, self._wanted
         needed = max(self._partitions_min, 0 if self.has_records else count or 0)
@@ -85,9 +86,10 @@ class TargetTopic:
             self.is_created = True
         elif self._partition_count < needed:
             if self.has_records:
+                cure = access.command("topics", "alter", name, "--partitions", str(needed))
                 raise ClientError(
                     f"Topic {name!r} has too few partitions for the records. To add some, run "
-                    f"`kbroker topics alter {name} --partitions {needed}`."
+                    f"{cure}."
                 )
             await add_partitions(cluster, name, needed)
         deadline = trio.current_time() + PATIENCE_S
@@ -131,9 +133,12 @@ class TargetTopic:
 class Target:
     """The topics of one transfer."""
 
-    def __init__(self, cluster: Cluster, warn: Callable[[str], None], *, appends: bool) -> None:
+    def __init__(
+        self, cluster: Cluster, access: Access, warn: Callable[[str], None], *, appends: bool
+    ) -> None:
         self.topics: dict[str, TargetTopic] = {}
         self._cluster = cluster
+        self._access = access
         self._warn = warn
         self._appends = appends
         self._written: list[TargetTopic] = []  # those that get records
@@ -156,7 +161,7 @@ class Target:
             raise ClientError(
                 f"There are records in {_names(full)} already, so nothing was stored. Choose "
                 f"another name with --rename, add to them with --append, or replace them after "
-                f"`kbroker topics delete {' '.join(full)}`."
+                f"{self._access.command('topics', 'delete', *full)}."
             )
 
     @asynccontextmanager
@@ -164,7 +169,7 @@ class Target:
         """Create the topics for the block. Its error is told what is left of them."""
         try:
             for topic in self.topics.values():
-                await topic.prepare()
+                await topic.prepare(self._access)
             yield
             for topic in self.topics.values():
                 await topic.finish()
@@ -199,8 +204,8 @@ class Target:
         if any(each.has_records for each in stained):
             sentences.append("Another --append stores them again, but --rename avoids duplicates.")
         else:
-            cure = f"kbroker topics delete {' '.join(names)}"
-            sentences.append(f"To go on without duplicates, run `{cure}` and this command again.")
+            cure = self._access.command("topics", "delete", *names)
+            sentences.append(f"To go on without duplicates, run {cure} and this command again.")
         return " ".join(sentences)
 
 

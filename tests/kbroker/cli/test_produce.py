@@ -106,7 +106,7 @@ def test_the_advice_for_an_invalid_line_after_several_chunks_stores_each_record_
     error = terminal.run("produce", topic, *words, typed="".join(lines[:count]) + "bad", status=1)
     assert f"kbroker: Line {count + 1} " in error
     assert f" {count} records were stored. " in error
-    assert f"`kbroker topics delete {topic}` and start again" in error
+    assert f"`kbroker topics delete {topic} --bootstrap {served.bootstrap}` and start" in error
     assert error.endswith(f"its first {count} records, as with `tail -n +{count + 1}`.\n")
     terminal.run("produce", topic, *words, typed="".join(lines[count:]))
     assert len(set(values(served, topic))) == len(values(served, topic)) == len(lines)
@@ -198,7 +198,7 @@ def test_other_partitions_are_written_and_counted_when_one_rejects_a_record(
         error = terminal.run("produce", topic, "--json", saved(text), status=1)
     assert error.startswith(f"kbroker: Partition {topic}-1 rejected the records: ")
     assert " 3 records were stored. " in error
-    assert f"without those of records 1 to 5 that `kbroker consume {topic} --until-end`" in error
+    assert f"records 1 to 5 that `kbroker consume {topic} --until-end --bootstrap " in error
     assert list(map(len, values(served, topic))) == [5, 60_000, 60_000]
 
 

@@ -74,11 +74,23 @@ def test_a_second_run_is_refused_unless_it_appends(move, source, target, topic):
     source.produce(topic, ["a", "b"])
     assert move(topic).endswith(f" 2 records into {topic}.\n")
 
-    assert f"`kbroker topics delete {topic}`" in move(topic, status=1)
+    assert f"`kbroker topics delete {topic} " in move(topic, status=1)
     assert values(target, topic) == [b"a", b"b"]
 
     move(topic, then=["--append"])
     assert values(target, topic) == [b"a", b"b"] * 2
+
+
+def test_the_printed_cure_deletes_the_targets_topic_and_not_the_sources(
+    move, shell, source, target, topic, monkeypatch
+):
+    monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", source.bootstrap)
+    source.produce(topic, ["a"])
+    target.produce(topic, ["b"])
+
+    shell.run(*move(topic, status=1).split("`")[1].split()[1:])
+
+    assert (topic in topics(source), topic in topics(target)) == (True, False)
 
 
 def test_an_empty_topic_gets_the_partitions_and_configs_that_it_lacks(move, source, target, topic):
@@ -158,7 +170,7 @@ def test_a_failure_deletes_the_created_topics_and_counts_what_stays(
 
     assert f"At least 1 record was stored in '{topic}'" in error
     assert created not in topics(target)
-    shell.run(*error.split("`")[1].split()[1:], f"--bootstrap={target.bootstrap}")
+    shell.run(*error.split("`")[1].split()[1:])
     move(created, topic, failing)
     assert [len(values(target, each)) for each in (created, topic, failing)] == [1, 1, 1]
 
@@ -329,5 +341,7 @@ def test_the_target_of_a_copy_gets_only_its_own_logins(shell, source, topic, mon
         assert "add --to-registry-url" in shell.run(*copy, status=1)
         address = secure.registry_url.rpartition("@")[2].removeprefix("http://")
         shell.run(*copy, f"--to-registry-url=http://{address}")
+        cure = shell.run(*copy, status=1).split("`")[1]
 
+        assert f"--bootstrap {secure.bootstrap} --command-config " in cure
         assert [each.decoded_value for each in secure.records(topic, decode=True)] == [{"a": 1}]
