@@ -192,6 +192,7 @@ class Log:
                 self._disk,
                 self.directory.path,
                 expiration_ms=self.config.producer_id_expiration_ms,
+                names=self.with_descriptors(partial(self._disk.list_dir, self.directory.path)),
             )
             producers.snapshots.delete_stray(segment.base_offset for segment in self.segments)
             self.with_descriptors(partial(self.replay, producers))

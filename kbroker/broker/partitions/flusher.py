@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Protocol
 
 import trio
 
-from kbroker.common import threads
+from kbroker.common import descriptors, threads
 from kbroker.common.alarm import Alarm
 from kbroker.common.containment import contain
 from kbroker.storage.errors import DiskError, DiskFull
@@ -37,6 +37,8 @@ if TYPE_CHECKING:
 
 # A producer's request of 1 MB has a batch of 16 kB for each of this many partitions.
 FLUSH_THREADS_MAX = 64
+# A flush holds about two descriptors, which appends cannot take back. So a low limit means fewer.
+DESCRIPTORS_A_FLUSH = 16
 # Backoff when disk space or descriptors are short. It doubles with each retry.
 SHORTAGE_PAUSE_S = 0.1
 SHORTAGE_PAUSE_MAX_S = 5.0
@@ -73,6 +75,7 @@ class Flusher:
         self._busy: dict[Partition, bool] = {}
         self._pauses_s: dict[Partition, float] = {}  # the next, after a shortage
         self._threads = 0
+        self._threads_max = min(FLUSH_THREADS_MAX, descriptors.limit() // DESCRIPTORS_A_FLUSH)
         self._alarm = Alarm(self._start_ready)
         self._is_start_due = False
         self._nursery: trio.Nursery | None = None
@@ -114,7 +117,7 @@ class Flusher:
 
     def _start_ready(self) -> None:
         self._is_start_due = False
-        while self._ready and self._threads < FLUSH_THREADS_MAX and self._nursery is not None:
+        while self._ready and self._threads < self._threads_max and self._nursery is not None:
             partition = next(iter(self._ready))
             del self._ready[partition]
             if partition.offline or partition.removed:

@@ -410,6 +410,16 @@ def test_a_log_stays_online_and_recovers_when_descriptors_run_out(
     check_whole(open_at(disk, config), after + 8)
 
 
+def test_a_first_append_frees_descriptors_to_list_the_producer_snapshots() -> None:
+    disk = new_disk()
+    log = open_at(disk)
+    assert log.loaded_producers is None
+    log.owner.release_descriptors = lambda: True
+    disk.fail_next("list_dir", errno.EMFILE)
+    append(log)
+    assert log.log_end_offset == 1
+
+
 # Transactions.
 
 

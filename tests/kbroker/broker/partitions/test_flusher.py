@@ -15,7 +15,7 @@ import trio.testing
 
 from kbroker.broker.partitions import flusher
 from kbroker.broker.server.purgatory import Purgatory
-from kbroker.common import threads
+from kbroker.common import descriptors, threads
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import has_clean_shutdown
@@ -264,8 +264,15 @@ async def test_the_end_of_a_flush_sends_its_responses_and_starts_the_next_one(st
     assert rig.partition.high_watermark == 2
 
 
-async def test_flushes_beyond_the_limit_wait_for_a_thread_in_order(started, nursery, monkeypatch):
-    monkeypatch.setattr(flusher, "FLUSH_THREADS_MAX", 2)
+@pytest.mark.parametrize("limited", ["threads", "open files"])
+async def test_flushes_beyond_the_limit_wait_for_a_thread_in_order(
+    started, nursery, monkeypatch, limited
+):
+    if limited == "threads":
+        monkeypatch.setattr(flusher, "FLUSH_THREADS_MAX", 2)
+    else:
+        monkeypatch.setattr(descriptors, "limit", lambda: 2 * flusher.DESCRIPTORS_A_FLUSH)
+        monkeypatch.setattr(descriptors, "is_short", lambda: False)
     rig = TopicLogs()
     await rig.add_topic(4, AT_EACH)
     await nursery.start(rig.flusher.run)
