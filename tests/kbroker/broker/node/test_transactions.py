@@ -68,7 +68,9 @@ async def test_without_verification_a_retry_after_its_marker_does_not_block_late
         assert (following.error_code, following.base_offset) == (0, 2)
 
 
-async def test_an_open_transaction_can_be_continued_and_committed_after_a_restart() -> None:
+async def test_an_open_transaction_can_be_continued_and_committed_after_a_restart(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
     machine = Machine()
     async with machine.broker(TOPIC) as client:
         producer = Producer(client, "on and on")
