@@ -118,9 +118,19 @@ def run(arguments: argparse.Namespace) -> int:
         case "delete-records":
             delete_records.run(arguments)
         case "export" | "load" | "copy":  # the other actions need none of their imports
-            with tuned_for_throughput():
-                import_without_collection(f"{__name__}.{arguments.action}").run(arguments)
+            _transfer(arguments)
     return 0
+
+
+def _transfer(arguments: argparse.Namespace) -> None:
+    try:
+        with tuned_for_throughput():
+            import_without_collection(f"{__name__}.{arguments.action}").run(arguments)
+    except MemoryError:
+        raise UserError(
+            "A record does not fit into the memory that this process may use. It needs several "
+            "times its size."
+        ) from None
 
 
 def _create(arguments: argparse.Namespace) -> None:

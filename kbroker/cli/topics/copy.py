@@ -109,6 +109,7 @@ async def _copy(
 
 
 def _target_registry(arguments: argparse.Namespace, source: Decoder) -> Decoder | None:
+    from kbroker.local.secure.registry import USER_INFO_KEY
     from kbroker.services.registry.login import login_in
 
     url = arguments.to_registry_url
@@ -116,7 +117,11 @@ def _target_registry(arguments: argparse.Namespace, source: Decoder) -> Decoder 
         url = url or default_registry(arguments.to_bootstrap)
     elif url is None:
         return source
-    return None if url is None else registry_at(url, login_in(arguments.to_command_config))
+    if url is None:
+        return None
+    registry = registry_at(url, login_in(arguments.to_command_config))
+    registry.login_place = f"--to-registry-url, or as {USER_INFO_KEY} in --to-command-config"
+    return registry
 
 
 class _TargetSchemas:
@@ -138,8 +143,8 @@ class _TargetSchemas:
 
         if self._registry is None:
             raise UserError(
-                "The topics have schemas. To copy them too, add --to-registry-url URL. If both "
-                "clusters use one registry, add --keep-schema-ids."
+                "The topics have schemas. Name the target's registry with --to-registry-url URL, "
+                "even if it is the source's."
             )
         if self._loading is None:
             registrar = RemoteRegistrar(self._registry, self._names)

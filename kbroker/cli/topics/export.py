@@ -10,11 +10,10 @@ import msgspec
 
 from kbroker.cli.shared.remote import with_cluster
 from kbroker.cli.shared.streams.progress import meter
-from kbroker.client.record_json.forms import TIMESTAMP_TYPES, bytes_json
+from kbroker.client.record_json.forms import EXPORT_BEGIN, EXPORT_END, TIMESTAMP_TYPES, bytes_json
 from kbroker.client.records.ranges import RangeReader
 from kbroker.common.inputs import UserError
 from kbroker.common.text import count_text
-from kbroker.harness.control.seed import EXPORT_BEGIN, EXPORT_END
 
 from .source import pieces_of
 from .transfer import SourceSchemas, chosen_slices, selection_of, source_registry, warn

@@ -7,11 +7,13 @@ After a failure, the topics that were created are deleted again.
 from __future__ import annotations
 
 import random
+import signal
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.cli.shared.remote import first_of
 from kbroker.client.admin.admission import PATIENCE_S, POLL_S, Admission, Needs
 from kbroker.client.admin.topics import add_partitions, create_topic, delete_topic
 from kbroker.client.errors import ClientError
@@ -20,7 +22,9 @@ from kbroker.client.records.reading import BEGINNING, END, offsets_for
 from kbroker.common.clock import SystemClock
 from kbroker.common.inputs import UserError
 from kbroker.common.text import count_text
+from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.storage.record.compression import Codec
+from kbroker.system.processes import hang_up_signals
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Iterable, Sequence
@@ -168,11 +172,12 @@ class Target:
     async def writing(self) -> AsyncIterator[None]:
         """Create the topics for the block. Its error is told what is left of them."""
         try:
-            for topic in self.topics.values():
-                await topic.prepare(self._access)
-            yield
-            for topic in self.topics.values():
-                await topic.finish()
+            async with _failing_when_stopped():
+                for topic in self.topics.values():
+                    await topic.prepare(self._access)
+                yield
+                for topic in self.topics.values():
+                    await topic.finish()
         except BaseException as error:
             with trio.CancelScope(shield=True):
                 outcome = await self._undo()
@@ -207,6 +212,23 @@ class Target:
             cure = self._access.command("topics", "delete", *names)
             sentences.append(f"To go on without duplicates, run {cure} and this command again.")
         return " ".join(sentences)
+
+
+@asynccontextmanager
+async def _failing_when_stopped() -> AsyncIterator[None]:
+    """Raise UserError for the signals that would end the process before it can undo anything."""
+
+    async def fail(signals: AsyncIterator[int]) -> None:
+        raise UserError(f"Stopped by {signal.Signals(await anext(signals)).name}.")
+
+    try:
+        with receiving_stop_signals(signal.SIGTERM, *hang_up_signals()) as signals:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(fail, signals)
+                yield
+                nursery.cancel_scope.cancel()
+    except BaseExceptionGroup as group:
+        raise first_of(group) from None
 
 
 def _names(names: Sequence[str]) -> str:

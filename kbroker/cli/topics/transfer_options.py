@@ -26,8 +26,8 @@ examples:
 """
 _LOAD_EPILOG = """\
 The whole seed is checked before the first record is sent. Meanwhile its records wait in a temporary
-file. If sending fails, the topics that the command has created are deleted again. Registered
-schemas stay. An export that was cut short is refused, and so are gaps and batches.
+file. If sending fails or is stopped, the topics that the command has created are deleted again.
+Registered schemas stay. An export that was cut short is refused, and so are gaps and batches.
 
 An empty topic gets the partitions and configs that it lacks. Configs that would refuse or change
 the records, such as message.timestamp.type, take effect only afterwards. These changes, and a

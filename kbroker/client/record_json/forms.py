@@ -81,6 +81,9 @@ RECORD_FIELDS = frozenset(
 _STORED_FIELDS = RECORD_FIELDS - {"topic", "offset", "timestamp_type"}
 # Exports have these, and they say nothing about what a producer sends.
 _UNUSED_FIELDS = ("timestampType", "leaderEpoch", "leader_epoch")
+# The first and the last line of `kbroker topics export`.
+EXPORT_BEGIN = {"export": "begin"}
+EXPORT_END = {"export": "end"}
 DECIMAL_FORMS = ("text", "bytes")
 TIMESTAMP_TYPES = {
     TimestampType.NO_TIMESTAMP_TYPE: "NoTimestampType",
@@ -303,6 +306,8 @@ def _check_unknown(
             for name, each in unknown.items()
             if not (each is False or each in (None, []) or name in _UNUSED_FIELDS)
         }
+    if fields == EXPORT_BEGIN:
+        raise UserError(f"{where} begins a seed. Load it with `kbroker topics load`.")
     for name, content in unknown.items():
         if "value" not in fields or not (context.is_file or is_exported(fields)):
             hint = suggestion(name, sorted(RECORD_FIELDS))

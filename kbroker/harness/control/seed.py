@@ -26,6 +26,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeGuard
 
 from kbroker.client.record_json.exports import FORM_FIELDS, named_form, tool_of
 from kbroker.client.record_json.forms import (
+    EXPORT_BEGIN,
+    EXPORT_END,
     RECORD_FIELDS,
     GivenRecord,
     SchemaContext,
@@ -83,8 +85,6 @@ _TOPIC_FIELDS: Final = frozenset(
     ("topic", "partitions", "configs", "allow_expired", *_DEFAULT_FIELDS)
 )
 _LINE_FIELDS: Final = RECORD_FIELDS.union(_TOPIC_FIELDS, *FIELDS_OF_KINDS.values())
-EXPORT_BEGIN: Final = {"export": "begin"}
-EXPORT_END: Final = {"export": "end"}
 NEEDS_REGISTRY: Final = "Start the schema registry too, with --registry or the option registry."
 
 

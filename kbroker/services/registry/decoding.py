@@ -176,6 +176,7 @@ class Decoder:
         given, _, address = parts.netloc.rpartition("@")
         self._url = parts._replace(netloc=address)  # messages show it
         login = unquote_to_bytes(given) or (configured_login() if login is None else login)
+        self.login_place = "its URL" if given else LOGIN_VARIABLE  # for the error of a refusal
         self._headers = {"Authorization": f"Basic {basic_credentials(login)}"} if login else {}
         # Each with the time of its last use. At most as many as threads have asked at once.
         self._idle: list[tuple[HTTPConnection, float]] = []
@@ -285,7 +286,7 @@ class Decoder:
                     response = send()
                 with response:
                     if response.status == HTTPStatus.UNAUTHORIZED:
-                        raise ValueError(f"it needs the right USER:PASSWORD in {LOGIN_VARIABLE}")
+                        raise ValueError(f"it needs the right USER:PASSWORD in {self.login_place}")
                     found = json.loads(response.read(RESPONSE_BYTES_MAX))
                     if response.isclosed():  # all of it was read
                         unless_reusable.pop_all()

@@ -50,10 +50,15 @@ class SchemaExport:
     def of_ids(self, topic: str, candidates: Iterable[Candidate]) -> list[Fields]:
         """Return the lines of schemas that records use, and one that says so."""
         uses: dict[str, dict[str, str]] = {}
+        unknown: list[Candidate] = []
         for each in candidates:
             own = f"{topic}-{each.part}"
             if subject := own if self._has(own, each.id) else self._add_other(topic, each):
                 uses.setdefault(f"{each.part}_schemas", {})[str(each.id)] = subject
+            elif each.is_likely:
+                unknown.append(each)
+        for each in unknown:
+            self._report(topic, each)
         return self._taken() + ([{"topic": topic, **uses}] if uses else [])
 
     def _taken(self) -> list[Fields]:
@@ -78,13 +83,22 @@ class SchemaExport:
             if self._has(subject, schema_id):
                 return subject
         self._misses[topic, part] += 1
-        if is_likely and (topic, part) not in self._has_warned:
-            self._has_warned.add((topic, part))
-            self._warn(
-                f"Some {part}s of {topic!r} begin like the schema id {schema_id}, but the registry "
-                "has no such schema that fits them. They stay unchanged."
-            )
         return None
+
+    def _report(self, topic: str, unknown: Candidate) -> None:
+        """Warn of a broken record, or refuse a registry that has no schema for these topics."""
+        problem = (
+            f"Some {unknown.part}s of {topic!r} begin like the schema id {unknown.id}, but the "
+            "registry has no such schema that fits them."
+        )
+        if not self._given:
+            raise UserError(
+                f"{problem} Name their own registry with --registry-url URL. To go without "
+                "schemas, give --keep-schema-ids in place of that option."
+            )
+        if (topic, unknown.part) not in self._has_warned:
+            self._has_warned.add((topic, unknown.part))
+            self._warn(f"{problem} They stay unchanged.")
 
     def _places(self, schema_id: int | str) -> list[tuple[str, int]]:
         """List the subjects and versions that have a schema, deleted ones included."""

@@ -172,6 +172,32 @@ def test_ids_in_headers_are_replaced_and_a_number_that_begins_like_one_is_not(mo
     assert found == [(number, {"a": 21})] * 3
 
 
+def test_a_value_whose_id_is_in_a_header_keeps_its_first_bytes(move, source, target):
+    topic = new_name()
+    schema = {"type": "fixed", "name": topic, "size": 5}
+    schema_id = Http(source.registry_url).register(f"{topic}-value", schema)
+    for _ in range(schema_id):  # so that the id changes
+        Http(target.registry_url).register(name := new_name(), record(name))
+    prefix = framed(schema_id, b"")
+    source.produce(topic, [{"value": prefix, "headers": {"__value_schema_id": prefix}}])
+
+    move(topic)
+
+    ((*_, value, headers),) = contents(target, topic)
+    assert value == prefix
+    assert headers != contents(source, topic)[0][-1]
+
+
+def test_a_large_batch_keeps_the_time_at_which_it_was_appended(move, source, target):
+    topic = new_name()
+    source.create_topics([f"{topic}:1:message.timestamp.type=LogAppendTime"])
+    source.produce(topic, [{"value": "v" * 100_000, "timestamp": 5}])
+
+    move(topic)
+
+    assert contents(target, topic) == contents(source, topic)
+
+
 @pytest.mark.parametrize("compression", ["none", "zstd"])
 def test_large_batches_arrive_equal(move, source, target, compression):
     topic = new_name()

@@ -1,13 +1,17 @@
 """`topics export`, `load` and `copy` move what was chosen, whole or not at all."""
 
 import json
+import subprocess
+import sys
 import time
 
 import pytest
 
 from kbroker.cli.topics import transfer
 from kbroker.client.records import ranges
+from kbroker.client.records.producer import Producer
 from kbroker.common.inputs import UserError
+from kbroker.compat.kit.waiting import TIMEOUT_S, attempts
 from kbroker.harness.control.seed import read_seed
 from kbroker.local.secure.clients import command_config
 from kbroker.local.secure.registry import LOGIN_VARIABLE
@@ -15,6 +19,7 @@ from kbroker.testing import broker
 from tests.kbroker.cli.topics.topic_contents import contents, framed, new_name, topics, values
 from tests.kbroker.services.registry import shop
 from tests.kbroker.services.registry.clients import Http, record
+from tests.kit.signals import needs_posix
 
 pytestmark = pytest.mark.slow
 
@@ -175,6 +180,38 @@ def test_a_failure_deletes_the_created_topics_and_counts_what_stays(
     assert [len(values(target, each)) for each in (created, topic, failing)] == [1, 1, 1]
 
 
+@needs_posix("SIGTERM")
+def test_a_copy_that_is_terminated_deletes_the_created_topics(source, target, topic):
+    stuck = new_name()
+    for each in (topic, stuck):
+        source.produce(each, ["v"])
+    command = [sys.executable, "-m", "kbroker", "topics", "copy", topic, stuck]
+    command += f"--bootstrap={source.bootstrap}", f"--to-bootstrap={target.bootstrap}"
+    with (
+        target.faults.add(api="Produce", topic=stuck, error="NOT_ENOUGH_REPLICAS"),
+        subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as process,
+    ):
+        for _ in attempts("the first topic is copied"):
+            if topic in topics(target) and values(target, topic):
+                break
+        process.terminate()
+        error = process.communicate(timeout=TIMEOUT_S)[1]
+
+    assert process.returncode == 1
+    assert "Stopped by SIGTERM. No record was stored" in error
+    assert not {topic, stuck} & set(topics(target))
+
+
+def test_a_load_that_runs_out_of_memory_says_so(load, target, topic, monkeypatch):
+    def fail(*_):
+        raise MemoryError
+
+    monkeypatch.setattr(Producer, "write", fail)
+
+    assert "does not fit into the memory" in load([{"topic": topic, "value": "v"}], status=1)
+    assert topic not in topics(target)
+
+
 def test_records_behind_an_open_transaction_are_counted(shell, source, export, topic, monkeypatch):
     monkeypatch.setattr(ranges, "TRANSACTION_WAIT_S", 0.2)
     opened = {"transaction": "open", "id": topic, "records": [{"value": "b", "timestamp": 2000}]}
@@ -294,6 +331,35 @@ def test_schema_ids_are_not_exported_without_their_schemas_in_silence(source, ex
     assert "cannot be combined" in export(topic, "--keep-schema-ids", registry, status=1)
 
 
+def test_a_registry_without_the_topics_schemas_is_refused(shell, source, target, topic):
+    source.produce(topic, [framed(7777, b"*")])
+    reading = f"--bootstrap={source.bootstrap}", f"--registry-url={source.registry_url}"
+    error = shell.run(
+        "topics", "copy", topic, *reading, f"--to-bootstrap={target.bootstrap}", status=1
+    )
+
+    assert "give --keep-schema-ids in place of" in error
+    assert topic not in topics(target)
+
+
+def test_a_broken_record_in_a_topic_with_schemas_causes_only_a_warning(shell, source, topic):
+    Http(source.registry_url).register(f"{topic}-value", record(a="int"))
+    source.produce(topic, [framed(7777, b"*"), {"value": {"a": 1}}])
+    reading = f"--bootstrap={source.bootstrap}", f"--registry-url={source.registry_url}"
+
+    text, errors = shell.run_with_errors("topics", "export", topic, *reading)
+
+    assert text.count('"offset"') == 2
+    assert "schema id 7777" in errors
+
+
+def test_produce_names_the_command_that_loads_an_export(shell, source, export, topic):
+    source.produce(topic, ["a"])
+    produce = "produce", new_name(), "--json", f"--bootstrap={source.bootstrap}"
+
+    assert "`kbroker topics load`" in shell.run(*produce, typed=export(topic), status=1)
+
+
 def test_the_default_registry_belongs_to_the_default_broker(shell, target, topic, monkeypatch):
     monkeypatch.setattr(transfer, "DEFAULT_URL", target.registry_url)
     line = json.dumps({"subject": f"{topic}-value", "type": "AVRO", "schema": record(topic)})
@@ -338,8 +404,10 @@ def test_the_target_of_a_copy_gets_only_its_own_logins(shell, source, topic, mon
         copy += f"--registry-url={source.registry_url}", f"--to-bootstrap={secure.bootstrap}"
         copy += (f"--to-command-config={command_config(secure.secure_dir)}",)
 
-        assert "add --to-registry-url" in shell.run(*copy, status=1)
+        assert "with --to-registry-url" in shell.run(*copy, status=1)
         address = secure.registry_url.rpartition("@")[2].removeprefix("http://")
+        error = shell.run(*copy, f"--to-registry-url=http://a:b@{address}", status=1)
+        assert "USER:PASSWORD in --to-registry-url" in error
         shell.run(*copy, f"--to-registry-url=http://{address}")
         cure = shell.run(*copy, status=1).split("`")[1]
 
