@@ -234,6 +234,13 @@ def test_records_behind_an_open_transaction_are_counted(shell, source, export, t
     assert shell.run(*consume, "--until-end", "--isolation-level=read_uncommitted").count("\n") == 4
 
 
+def test_a_single_record_of_an_open_transaction_is_noticed(source, export, topic, monkeypatch):
+    monkeypatch.setattr(ranges, "TRANSACTION_WAIT_S", 0)
+    source.produce(topic, ["a", {"transaction": "open", "id": topic, "records": ["b"]}])
+
+    assert "holds back 1 record of" in export(topic, status=1)
+
+
 def test_a_transaction_that_ends_in_time_is_waited_for(shell, source, topic, monkeypatch):
     source.produce(topic, [{"transaction": "open", "id": topic, "records": ["a"]}, "b"])
     look_up, endings = ranges.offsets_for, [{"transaction": "commit", "id": topic}]
