@@ -153,6 +153,42 @@ def test_a_record_that_was_exported_from_this_data_is_not_written_again(tmp_path
     assert restart(tmp_path, first, exported, later, first) == b"abba"
 
 
+def exported(letters, partition=0):
+    return [
+        {"topic": "t", "value": each, "partition": partition, "timestamp": NOW_MS + ord(each)}
+        for each in letters
+    ]
+
+
+def seed_without_partitions_and_add_b(tmp_path):
+    first = {"topic": "t", "value": "a", "timestamp": NOW_MS + ord("a")}
+    with started(tmp_path, first) as kafka:
+        kafka.produce("t", [{"value": "b", "timestamp": NOW_MS + ord("b")}])
+
+
+def test_an_export_that_begins_with_all_records_of_the_topic_may_replace_the_seed(tmp_path):
+    seed_without_partitions_and_add_b(tmp_path)
+    for letters in ("ab", "abc", "abc"):
+        assert restart(tmp_path, *exported(letters)) == letters.encode()
+
+
+@pytest.mark.parametrize("letters", ["a", "ba", "ax", "xab"])
+def test_an_export_that_differs_from_the_topic_is_an_edit(tmp_path, letters):
+    seed_without_partitions_and_add_b(tmp_path)
+    assert cure_of(tmp_path, *exported(letters))
+
+
+def test_an_export_from_a_registry_with_other_ids_adds_only_its_new_records(tmp_path):
+    def export(schema_id, letters):
+        schema = {"subject": "t-value", "id": schema_id, "type": "AVRO", "schema": '"int"'}
+        uses = {"topic": "t", "value_schemas": {str(schema_id): "t-value"}}
+        prefix = f"\0\0\0\0{chr(schema_id)}"
+        return schema, uses, *(e | {"value": prefix + e["value"]} for e in exported(letters))
+
+    one = restart(tmp_path, *export(7, "a"), registry=True)
+    assert restart(tmp_path, *export(9, "ab"), registry=True) == one + one[:-1] + b"b"
+
+
 def test_an_appended_record_that_is_older_than_all_others_is_kept_too(tmp_path):
     first = aged("t", 8)
     restart(tmp_path, first)

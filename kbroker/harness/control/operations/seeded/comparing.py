@@ -7,6 +7,7 @@ cannot tell: after an interrupted start, and for records that may have been expo
 from __future__ import annotations
 
 import logging
+from collections import Counter
 from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
     from kbroker.client.cluster import Cluster, TopicPartition
-    from kbroker.harness.control.calls import SeedNote, Writing, Written
+    from kbroker.harness.control.calls import SeedNote, Writing
     from kbroker.harness.control.entries import Entry
     from kbroker.harness.control.seed import Seed
 
@@ -102,13 +103,37 @@ class Comparison:
         if not isinstance(note, dict):
             new = await self._new_without_note(topic, note, ends)
             return plan(await self._unexported(topic, new, ends), new, begun)
-        new = missing = await _appended(given, note["written"])
+        appended = await trio.to_thread.run_sync(digests.appended, given, note["written"])
+        if appended is None:
+            new = await self._after_stored(topic, ends)
+            return plan(new, new, begun)
+        new = missing = appended
         if note["writing"] is not None:
             missing = await self._unwritten(topic, new, note["writing"], ends)
             begun = note["writing"][1]
         elif not new:
             return None
         return plan(await self._unexported(topic, missing, ends), new, begun)
+
+    async def _after_stored(self, topic: str, ends: Mapping[TopicPartition, int]) -> list[int]:
+        """Return the rest of an export that begins with all the records that the topic has.
+
+        It differs from the former seed if that had other schema ids, or no partitions or times.
+        """
+        counts, stored, offsets = Counter[int](), dict[int, GivenRecord](), dict[int, int]()
+        entries = self._seed.records[topic]
+        for index, each in enumerate(entries):
+            if not isinstance(each, GivenRecord) or each.partition is None:
+                raise Conflict(_EDITED)
+            if counts[each.partition] < ends.get((topic, each.partition), 0):
+                stored[index], offsets[index] = each, counts[each.partition]
+                counts[each.partition] += 1
+        is_exact = all(each.timestamp_ms is not None for each in stored.values())
+        if not is_exact or len(stored) < sum(ends.values()):
+            raise Conflict(_EDITED)
+        if (await self._search(stored, dict.fromkeys(ends, 0), ends, offsets)).missing:
+            raise Conflict(_EDITED)
+        return [index for index in range(len(entries)) if index not in stored]
 
     async def _unwritten(
         self, topic: str, new: list[int], writing: Writing, ends: Mapping[TopicPartition, int]
@@ -201,17 +226,14 @@ class Comparison:
         wanted: Mapping[int, GivenRecord],
         starts: Mapping[TopicPartition, int],
         ends: Mapping[TopicPartition, int],
+        offsets: Mapping[int, int] | None = None,
     ) -> Search:
         has_schemas = bool(self._seed.schemas)  # whose ids depend on what the registry had
-        return await search(self._cluster, wanted, starts, ends, ignores_ids=has_schemas)
+        return await search(
+            self._cluster, wanted, starts, ends, ignores_ids=has_schemas, offsets=offsets
+        )
 
     async def _offsets(self, topic: str, timestamp: int) -> dict[TopicPartition, int]:
         partitions = await partitions_of(self._cluster, topic, None)
         found = await offsets_for(self._cluster, dict.fromkeys(partitions, timestamp))
         return {each: found[each] for each in partitions}
-
-
-async def _appended(entries: list[Entry], written: Written) -> list[int]:
-    if (new := await trio.to_thread.run_sync(digests.appended, entries, written)) is None:
-        raise Conflict(_EDITED)
-    return new

@@ -32,21 +32,25 @@ async def search(
     ends: Mapping[TopicPartition, int],
     *,
     ignores_ids: bool,
+    offsets: Mapping[int, int] | None = None,
 ) -> Search:
     """Look for numbered records between two offsets of each partition. Raises ClientError.
 
     A stored record counts for the first wanted one that it equals. One that is wanted without a
     partition or a timestamp may have any. `ignores_ids` leaves schema ids out of the comparison.
+    With `offsets`, each wanted record must have the offset that is given for its number.
     """
     content = _without_ids if ignores_ids else _content
     missing: dict[Hashable, deque[int]] = {}
     for number, each in wanted.items():
-        form = (content(each), each.partition, each.timestamp_ms)
+        offset = offsets[number] if offsets else None
+        form = (content(each), each.partition, each.timestamp_ms, offset)
         missing.setdefault(form, deque()).append(number)
 
     def take(record: ConsumedRecord) -> bool:
         places = ([content(record)], (record.partition, None), (record.timestamp_ms, None))
-        if (found := next((each for each in product(*places) if each in missing), None)) is None:
+        forms = product(*places, [record.offset if offsets else None])
+        if (found := next((each for each in forms if each in missing), None)) is None:
             return False
         missing[found].popleft()
         if not missing[found]:
