@@ -226,7 +226,9 @@ async def test_an_abort_that_hits_a_full_disk_completes_on_a_retry(
         assert (await producer.send("t", b"2")).base_offset == 2
 
 
-async def test_a_produce_before_v12_needs_add_partitions_to_txn_first() -> None:
+async def test_a_produce_before_v12_needs_add_partitions_to_txn_first(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
     async with Machine().broker(TOPIC) as client:
         producer = Producer(client, "old")
         await producer.init()
