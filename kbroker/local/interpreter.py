@@ -11,9 +11,7 @@ MODULE_OPTION: Final = "--internal-module"
 # Where the system has no forks, these tell a command that kbroker itself has started it.
 NODE_VARIABLE: Final = "KBROKER_INTERNAL_NODE"
 TEMPORARY_VARIABLE: Final = "KBROKER_INTERNAL_TEMPORARY"  # has a temporary cluster's directory
-TOPICS_VARIABLE: Final = (
-    "KBROKER_INTERNAL_TOPICS"  # has a launcher's topic configs, as JSON
-)
+TOPICS_VARIABLE: Final = "KBROKER_INTERNAL_TOPICS"  # has a launcher's topic configs, as JSON
 DETACHED_VARIABLE: Final = "KBROKER_INTERNAL_DETACHED"  # has the directory of its log
 
 

@@ -85,6 +85,7 @@ nav:
           - Replacing a Kafka image: image.md
           - Securing a broker: security.md
           - The web console: console.md
+          - Moving topics: moving.md
           - Moving to Apache Kafka: outgrowing.md
           - Troubleshooting: troubleshooting.md
   - Guides:

@@ -9,19 +9,19 @@ from kbroker.harness.control.seed import read_seed
 from .ids import mark_placeholders
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from kbroker.harness.control.seed import Seed
 
 
 def drill_seed(
-    path: str | None, encode: Callable[[Seed], Seed] | None, *, is_service: bool
+    paths: str | Sequence[str] | None, encode: Callable[[Seed], Seed] | None, *, is_service: bool
 ) -> Seed:
-    """Read the --seed file of input records. Raises UserError if it is not valid.
+    """Read the --seed files of input records. Raises UserError if one is not valid.
 
     With `is_service`, placeholders such as `{{id}}` are kept and JSON is not yet encoded with its
     schema, since fresh ids are filled in each time the records are written.
     """
     if not is_service:
-        return read_seed(path, encode)
-    return read_seed(path, encode and (lambda seed: seed), mark_placeholders)
+        return read_seed(paths, encode)
+    return read_seed(paths, encode and (lambda seed: seed), mark_placeholders)

@@ -197,15 +197,14 @@ def test_a_restarted_cluster_keeps_its_id_and_topics_and_applies_new_settings(
 def test_a_node_that_cannot_start_fails_the_cluster_start_and_leaves_no_process(
     folder: Path,
 ) -> None:
-    data = folder / "node2" / "data"
-    data.parent.mkdir(parents=True)
-    data.touch()
+    lock = folder / "node2" / "data" / ".lock"
+    lock.mkdir(parents=True)
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         for words, sentence in (
             (
                 ["--port=0", f"--data={folder}"],
-                f"Node 2 cannot start: {data}: it is not a directory.",
+                f"Node 2 cannot start: {lock}: Is a directory.",
             ),
             (
                 ["--nodes=1", f"--port={port}", f"--data={folder}/other"],

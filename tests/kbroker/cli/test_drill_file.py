@@ -147,7 +147,7 @@ def test_two_values_of_an_option_both_count_or_are_an_error(read, action, place)
     ("text", "message"),
     [
         ('setup = ["a", "b"]', "setup takes only one value.*&&"),
-        ('seed = ["a", "b"]', "seed takes only one value"),
+        ('report = ["a", "b"]', "report takes only one value"),
         ("chaos = [1, 2]", "kbroker.chaos is given twice"),
         ('env = ["A=1", "A=2"]', "A is given twice"),
         ('[set]\na.b = 1\n"a.b" = 2', "a.b is given twice"),

@@ -13,6 +13,7 @@ from kbroker.client.records.producer import Producer
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.node.replicated import TOPIC, create
 from tests.kbroker.broker.node.several import NODES, settings
+from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.cluster import simulate
 
 from .status_report import status
@@ -33,6 +34,7 @@ def test_commands_report_a_lost_quorum_when_two_of_three_nodes_are_killed(capsys
                 await explaining_failure(client, time_out)
             cluster.node(2).kill()
             cluster.node(3).kill()
+            await until_async(lambda: not cluster.node(1).raft.is_leader)
             shape, text = await status(client)
             assert shape["stale"]
             assert [each["unreachable"] for each in shape["brokers"]] == [False, True, True]
