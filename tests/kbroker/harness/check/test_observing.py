@@ -4,12 +4,16 @@ import select
 import socket
 import time
 from contextlib import closing
+from dataclasses import replace
 from functools import partial
 
 import pytest
 import trio
+import trio.testing
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
+from kbroker.broker.apis import APIS
+from kbroker.broker.requests.services import RequestContext
 from kbroker.common.clock import monotonic_s
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
@@ -24,12 +28,16 @@ from kbroker.harness.check.events import (
     TransactionEnded,
     Written,
 )
+from kbroker.harness.control.agent.observing import interceptor
 from kbroker.harness.control.agent.observing import observer as observing
 from kbroker.harness.control.agent.observing.records import SLOW_S
+from kbroker.harness.control.agent.observing.request_watch import Watch
 from kbroker.harness.control.checking import Checking
 from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.journal import Journal, new_entry
 from kbroker.harness.control.node import Node
 from kbroker.storage.record.builder import NewRecord, build_batch
+from tests.kbroker.broker.broker_parts import connection, new_services
 from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients, ask
 
 from .story import ORDERS
@@ -53,6 +61,41 @@ def test_only_events_that_still_wait_count_toward_the_limit():
             observer.add(Disturbed(Origin(0)), observing.BYTES_MAX // 2)
         overflows.append(observer.hand_over(0)["has_overflowed"])
     assert overflows == [False, False, False, True, False, False]
+
+
+async def test_requests_that_share_a_sync_are_observed_in_the_order_of_their_connection(
+    nursery, monkeypatch
+):
+    seen, ends = [], {name: trio.Event() for name in ("a1", "a2", "a3", "b1")}
+
+    class Noting(Watch):
+        def serving(self, request):
+            return lambda *_: seen.append(f"{request.group_id} served")
+
+        def ended(self, response, failure):
+            seen.append(f"{self.request.group_id} ended")
+
+    def hook(request, ctx, handle):
+        journal.add(new_entry(api.name, request, ctx, lambda _: None))
+        return handle(request, ctx)
+
+    async def commit(name):
+        info = replace(connection(), connection_id=name[0])
+        ctx = RequestContext(services, info, api.key, 8, 0, "app", None)
+        await intercept(request_for.commit(name, "t", {0: 1}), ctx, lambda *_: ends[name].wait())
+
+    (api,) = (each for each in APIS if each.name == "OffsetCommit")
+    monkeypatch.setitem(interceptor._WATCHES, api.name, Noting)
+    journal, services = Journal(), new_services()
+    intercept = interceptor.Interceptor(new_observer(), journal).around(api, hook)
+    for name in ends:
+        nursery.start_soon(commit, name)
+        await trio.testing.wait_all_tasks_blocked()
+    for name in ("a2", "b1", "a1", "a3"):
+        ends[name].set()
+        await trio.testing.wait_all_tasks_blocked()
+    order = ("b1", "a1", "a2", "a3")
+    assert seen == [f"{name} {step}" for name in order for step in ("served", "ended")]
 
 
 def outcome_of(*observers):

@@ -17,6 +17,7 @@ from kbroker.common.security.principal import CONTROL
 from kbroker.harness.check.events import Disturbed, Evicted, Origin
 
 from . import groups, records, shares
+from .end_order import EndOrder
 from .request_watch import GreetingWatch, Watch, follow
 
 if TYPE_CHECKING:
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
     from kbroker.broker.server.dispatch import Intercept
     from kbroker.harness.control.journal import Journal
 
+    from .end_order import Ending
     from .observer import Observer
 
 _OWN_CLIENTS: Final = (CLIENT_ID, LAUNCHER_CLIENT_ID, NODE_CLIENT_ID)
@@ -65,6 +67,7 @@ class Interceptor:
         """Create an interceptor. `journal` tells it which fault rules affected each request."""
         self._observer = observer
         self._journal = journal
+        self._order = EndOrder()
 
     def around(self, api: Api, hook: Intercept) -> Intercept:
         return partial(self._intercept, api.name, hook) if api.name in _WATCHES else hook
@@ -82,14 +85,15 @@ class Interceptor:
             return hook(request, ctx, handle)
         watch = _WATCHES[api](self._observer, request, ctx)
         self._guard(api, watch.arrived)
+        ending = self._order.add((ctx.connection.connection_id, api))
 
         def call() -> Result:
             try:
-                return hook(request, ctx, partial(self._serve, api, watch, handle))
+                return hook(request, ctx, partial(self._serve, api, watch, ending, handle))
             finally:
                 self._guard(api, self._note_entry, api, watch)
 
-        return follow(call, partial(self._guard, api, self._end, api, watch))
+        return follow(call, partial(ending.last, partial(self._guard, api, self._end, api, watch)))
 
     def _end(self, api: str, watch: Watch[Any], response: Any, failure: str | None) -> None:
         watch.ended(response, failure)
@@ -100,12 +104,19 @@ class Interceptor:
         watch.entry = self._journal.newest(api)
 
     def _serve(
-        self, api: str, watch: Watch[Any], handle: Handle, request: Any, ctx: RequestContext
+        self,
+        api: str,
+        watch: Watch[Any],
+        ending: Ending,
+        handle: Handle,
+        request: Any,
+        ctx: RequestContext,
     ) -> Result:
         served = self._guard(api, watch.serving, request)
         if served is None:
             return handle(request, ctx)
-        return follow(lambda: handle(request, ctx), partial(self._guard, api, served))
+        in_order = partial(ending.step, partial(self._guard, api, served))
+        return follow(lambda: handle(request, ctx), in_order)
 
     def _guard(self, api: str, step: Callable[..., Any], *arguments: Any) -> Any:
         """Call `step`, a method of a `Watch`. If it raises, log that and stop observing the API.
