@@ -27,10 +27,12 @@ import kbroker.storage
 import kbroker.wire
 from kbroker.broker.coordinators.group.classic.group import ClassicGroup
 from kbroker.broker.coordinators.group.shard import GroupShard
+from kbroker.broker.coordinators.runtime.driver import CoordinatorRuntime
 from kbroker.broker.coordinators.transaction.shard import TransactionShard
 from kbroker.broker.errors import refusal
 from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.partitions.fetch_sessions import FetchPartition
+from kbroker.broker.partitions.flusher import Flusher
 from kbroker.broker.partitions.partition import Partition
 from kbroker.controller.image.metadata_image import MetadataImage
 
@@ -68,6 +70,10 @@ _REPLAYS: Final = {
 }
 # One file has the offsets of all parts, so they succeed or fail together.
 _CHECKPOINT: Final = LogStore.write_offset_checkpoints.__qualname__
+# These work for the whole broker, and contain their failures without failing any request's part.
+_SYNCS: Final = {
+    each.__qualname__ for each in (Flusher._start, Flusher._finish, CoordinatorRuntime._syncs)
+}
 # The attributes that show which part an object concerns.
 _ATTRIBUTES: Final = (
     "topic",
@@ -216,13 +222,13 @@ def _catch_all_lines(path: str) -> set[int]:
 
 
 def _serves_a_request(frame: FrameType) -> bool:
-    """Return True if the frame serves a request, and no replay or checkpoint."""
+    """Return True if the frame serves a request, and no replay, checkpoint or sync."""
     caller: FrameType | None = frame
     while caller is not None:
         code = caller.f_code
         if code.co_filename.startswith(_SERVER):
             return True
-        if code.co_qualname in _REPLAYS or code.co_qualname == _CHECKPOINT:
+        if code.co_qualname in (*_REPLAYS, *_SYNCS, _CHECKPOINT):
             return False
         caller = caller.f_back
     return False

@@ -83,8 +83,8 @@ MUTANTS = [
     Mutant(
         "batches with a producer id overlap",
         "kbroker/broker/handlers/produce.py",
-        "if has_producer_id(entry.records):",
-        "if False:",
+        " and not has_producer_id(records)",
+        "",
         nodes=3,
         scenario="test_all_six_batches_are_stored_once_and_their_retries_get_their_offsets",
     ),

@@ -80,7 +80,7 @@ def test_a_sync_on_the_event_loop_of_a_serving_broker_ends_the_simulation(monkey
             await write(cluster, client, b"a")
 
     monkeypatch.setattr("kbroker.broker.partitions.flusher.begin_flush", sync_without_a_thread)
-    with pytest.raises(AssertionError, match=r"node1 syncs /data/t-0/.* event loop: .*Flusher"):
+    with pytest.raises(AssertionError, match=r"node1 syncs /data/t-0\b.* event loop: .*Flusher"):
         run(story)
 
 

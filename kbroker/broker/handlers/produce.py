@@ -94,11 +94,13 @@ def may_overlap(request: ProduceRequest, version: int, services: Services) -> bo
                 partition = partitions.get_by_id(topic.topic_id, entry.index)
             else:
                 partition = partitions.get(topic.name, entry.index)
-            if partition is None or not partition.log.config.syncs_by_default:
-                return False
-            if has_producer_id(entry.records):
+            if partition is None or not _shares_a_sync(partition, entry.records):
                 return False
     return True
+
+
+def _shares_a_sync(partition: Partition, records: object) -> bool:
+    return partition.log.config.syncs_by_default and not has_producer_id(records)
 
 
 async def _run_when_verified(
@@ -136,6 +138,7 @@ class _Produce:
 
     __slots__ = (
         "_ctx",
+        "_may_overlap",
         "_now_ms",
         "_pending_acks",
         "_request",
@@ -154,14 +157,14 @@ class _Produce:
         self._response = ProduceResponse()
         self._waiting: list[_Waiting] = []
         self._pending_acks: list[PendingAck] = []
+        self._may_overlap = verified is None  # until a batch says otherwise
 
     def run(self) -> ProduceResult:
         self.fast_path()
         if self._waiting:
             return self._respond_later()
         if self._pending_acks:
-            ctx = self._ctx
-            ctx.connection.may_overlap = may_overlap(self._request, ctx.api_version, ctx.services)
+            self._ctx.connection.may_overlap = self._may_overlap
         return self.respond()
 
     async def _respond_later(self) -> ProduceResponse | None:
@@ -276,6 +279,8 @@ class _Produce:
         verified = self._verified
         verification = None if verified is None else verified.verifications.get(partition)
         acks = self._request.acks
+        if self._may_overlap:
+            self._may_overlap = _shares_a_sync(partition, batch.batch)
         appended = partition.append_validated(batch, self._now_ms, verification, acks=acks)
         future = partition.acks_future(appended, acks)
         if self._ctx.on_appended is not None and not appended.duplicate:

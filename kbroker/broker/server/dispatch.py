@@ -16,6 +16,7 @@ import trio
 from kbroker.broker.log_once import LogOnce
 from kbroker.broker.requests.memory import RequestMemory
 from kbroker.broker.requests.services import CloseConnection, RequestContext
+from kbroker.common.containment import contained
 from kbroker.wire import codec
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ProtocolError
@@ -121,7 +122,9 @@ class Dispatcher:
             request = decode(frame, body_position)
         except ProtocolError:
             return False  # `dispatch` reports it when its turn has come
-        return api.may_overlap(request, version, self.services)
+        with contained(f"deciding whether a {api.name} may overlap"):
+            return api.may_overlap(request, version, self.services)
+        return False
 
     def _add_route(self, routes: Routes, key: int, version: int) -> Route | CachingRoute:
         api = self._apis.get(key)

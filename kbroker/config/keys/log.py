@@ -187,8 +187,8 @@ class LogKeys(Keyed):
         INT,
         60_000,
         at_least(0),
-        doc="How often recovery points are written to their checkpoint file. Unless you set this, "
-        "they are also written with the high watermarks.",
+        doc="How often recovery points are saved. Unless you set this, they are also saved with "
+        "the high watermarks.",
     )
     log_flush_scheduler_interval_ms = Key(
         "log.flush.scheduler.interval.ms",

@@ -323,7 +323,14 @@ class CoordinatorRuntime[ShardT: Shard]:
             await sync.result(deadline_s)
 
     def _syncs(self) -> list[CommitFuture]:
-        return [sync for each in self._partitions.values() if (sync := each.replica.sync_future())]
+        syncs = []
+        for partition in self._partitions.values():
+            try:
+                if sync := partition.replica.sync_future():
+                    syncs.append(sync)
+            except Exception as error:  # the read still shows committed state
+                contain(error, f"the wait for the sync of {partition}", self._topic.log)
+        return syncs
 
     def prove(self, partition: CoordinatedPartition[ShardT], record: Any) -> Proof:
         """Begin to prove that no other broker coordinates the partition now.

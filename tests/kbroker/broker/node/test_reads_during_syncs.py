@@ -5,6 +5,7 @@ from contextlib import asynccontextmanager
 import pytest
 import trio
 
+from kbroker.broker.partitions.partition import Partition
 from kbroker.compat.kit import request_for
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
@@ -131,3 +132,15 @@ def test_a_transactional_id_that_is_being_synced_is_shown(read):
             assert await read(cluster) == ["id"]
 
     simulate(story, settings=lambda _: SETTINGS)
+
+
+@pytest.mark.logs_tracebacks
+def test_a_read_is_served_if_the_wait_for_a_sync_fails(monkeypatch, caplog):
+    async def story(cluster):
+        await slow_down(cluster)
+        monkeypatch.setattr(Partition, "sync_future", lambda _: 1 / 0)
+        response = await ask(cluster, 1, request_for.committed_offsets(GROUP), OffsetFetchResponse)
+        assert response.groups[0].error_code == ErrorCode.NONE
+
+    simulate(story, settings=lambda _: SETTINGS)
+    assert "ZeroDivisionError" in caplog.text

@@ -252,6 +252,20 @@ async def test_a_malformed_request_ends_the_connection_after_the_owed_responses(
     assert await client.receive(ProduceResponse) is None
 
 
+@pytest.mark.logs_tracebacks
+async def test_a_request_only_waits_if_the_check_for_an_overlap_fails(leader, monkeypatch, caplog):
+    client = leader.connect()
+    await client.send(to())
+    with monkeypatch.context() as patch:
+        patch.setattr("kbroker.broker.handlers.produce.has_producer_id", lambda _: 1 / 0)
+        await client.send(to())
+    assert "ZeroDivisionError" in caplog.text
+    for end_offset in (1, 2):
+        assert leader.first.log_end_offset == end_offset
+        await sync(leader.first)
+    assert await offsets(client, 2) == [0, 1]
+
+
 async def test_a_throttled_client_gets_its_responses_at_once_and_then_waits(leader, autojump_clock):
     client = leader.connect()
     await client.send(to(), to())
