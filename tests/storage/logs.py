@@ -47,6 +47,7 @@ def open_at(
     recovery_point: int | None = None,
     log_start_offset: int = 0,
     keeps_synced: bool = False,
+    is_copy: bool = False,
 ) -> Log:
     """Open a log. With `clean` and a recovery point, a stop has recorded the present sizes."""
     closed = None
@@ -65,6 +66,7 @@ def open_at(
         recovery_point=recovery_point,
         log_start_offset=log_start_offset,
         keeps_synced=keeps_synced,
+        is_copy=is_copy,
         owner=DefaultOwner(),  # its own, so that a test may replace methods
     )
 

@@ -267,7 +267,9 @@ def test_a_damaged_synced_segment_without_an_index_does_not_remove_later_segment
     overwrite(disk, path(2, file_names.LOG), ONE + 8, b"\0\0\0\1")
     disk.unlink(path(2, missing))
     is_clean = recovery_point is None
-    log = open_at(disk, PAIRS, clean=is_clean, recovery_point=7 if is_clean else recovery_point)
+    log = open_at(
+        disk, PAIRS, clean=is_clean, recovery_point=7 if is_clean else recovery_point, is_copy=True
+    )
     assert base_offsets(log) == [0, 2, 4, 6]
     assert log.log_end_offset == 7
     assert [batch[7] for batch in log.batches(0)] == [0, 1, 2, 4, 5, 6]

@@ -209,7 +209,7 @@ def _crash(cut: str, call: int, is_power_lost: bool) -> bool:
         disk.power_loss(Random(call))
     else:
         disk.process_ended()
-    log = start(disk).open_log("t", 0, config, now_ms=NOW_MS)
+    log = start(disk).open_log("t", 0, config, now_ms=NOW_MS, is_copy=True)
     found = [bytes(batch) for batch in log.batches(0)]
     old = [batch for batch in found if BatchHeader(batch).leader_epoch < 9]
     assert old == before[: len(old)]

@@ -91,12 +91,13 @@ def damaged(how, suffix):
     return disk
 
 
-def start(disk, *, clean):
-    return open_at(disk, CONFIG, clean=clean, recovery_point=END)
+def start(disk, *, clean, is_copy=False):
+    """Open the log. Only a copy of other replicas is truncated at a damaged synced batch."""
+    return open_at(disk, CONFIG, clean=clean, recovery_point=END, is_copy=is_copy)
 
 
-def start_and_read(disk, *, clean):
-    log = start(disk, clean=clean)
+def start_and_read(disk, *, clean, is_copy=False):
+    log = start(disk, clean=clean, is_copy=is_copy)
     for offset in base_offsets(log):
         assert offsets(log.read(offset, 1)) == [offset]
     return log
@@ -108,9 +109,11 @@ def indexes(disk):
     return {name: disk.read_file(f"{DIRECTORY}/{name}") for name in found}
 
 
-def interrupted(make_disk, seed):
+def interrupted(make_disk, seed, *, is_copy=False):
     """Yield a disk after a crash at each step of a start: a kill, or with `seed` a power loss."""
-    killed = kill_at_each_call(make_disk, lambda disk: start_and_read(disk, clean=True))
+    killed = kill_at_each_call(
+        make_disk, lambda disk: start_and_read(disk, clean=True, is_copy=is_copy)
+    )
     for step, disk in enumerate(killed, 1):
         if seed is not None:
             disk.power_loss(Random(seed * 1000 + step))
@@ -251,10 +254,10 @@ def test_a_crash_while_a_synced_segment_is_truncated_leaves_a_matching_time_inde
 
     old = closed().read_file(path(4, file_names.TIME_INDEX))
     truncated = 0
-    for step, disk in enumerate(interrupted(make_disk, seed)):
+    for step, disk in enumerate(interrupted(make_disk, seed, is_copy=True)):
         if disk.size(path(4, file_names.LOG)) == len(batch_of()) * 2:
             truncated += 1
-            segment = start_and_read(disk, clean=False).segments.floor(4)
+            segment = start_and_read(disk, clean=False, is_copy=True).segments.floor(4)
             assert segment.largest_timestamp() == NOW_MS + 5, step
         else:
             assert disk.read_file(path(4, file_names.TIME_INDEX)) == old, step
@@ -297,7 +300,7 @@ def test_a_rebuild_that_meets_a_damaged_batch_leaves_the_segment_to_the_next_sta
     assert "The segment is read without indexes" in caplog.text
     assert delete_old_segments(log, NOW_MS + 2 + CONFIG.retention_ms) == 0
     close(log)
-    log = start_and_read(disk, clean=True)
+    log = start_and_read(disk, clean=True, is_copy=True)
     assert base_offsets(log) == [0, 4, 8]
     assert log.segments.first.indexes.max_timestamp_and_offset() == (NOW_MS + 1, 1)
 
@@ -307,14 +310,14 @@ def test_a_rebuild_that_meets_an_impossible_offset_truncates_the_segment(offset)
     """The CRC does not cover a batch's base offset."""
     disk = damaged("missing", file_names.OFFSET_INDEX)
     disk.open(path(0, file_names.LOG)).write_at(len(batch_of()), offset.to_bytes(8, signed=True))
-    log = start_and_read(disk, clean=True)
+    log = start_and_read(disk, clean=True, is_copy=True)
     assert [segment.next_offset() for segment in log.segments] == [1, 8, END]
 
 
 def test_a_rebuild_that_meets_a_damaged_abort_marker_truncates_the_segment():
     disk = damaged("missing", file_names.OFFSET_INDEX)
     disk.open(path(0, file_names.LOG)).write_at(len(batch_of()) * 3 + HEADER, b"\xff" * 8)
-    log = start_and_read(disk, clean=True)
+    log = start_and_read(disk, clean=True, is_copy=True)
     assert [segment.next_offset() for segment in log.segments] == [3, 8, END]
 
 
