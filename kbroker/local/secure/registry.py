@@ -5,8 +5,6 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, Final
 
-from kbroker.config.files.listener_texts import protocols_in_use
-
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
@@ -18,6 +16,9 @@ USER_INFO_KEY: Final = "basic.auth.user.info"  # of Confluent's clients
 
 def restricts_clients(keys: Mapping[str, str]) -> bool:
     """Return True if the keys ask for ACLs, a SASL login or a client's certificate."""
+    # The fixtures import this module, and must not load the broker's keys.
+    from kbroker.config.files.listener_texts import protocols_in_use
+
     wants_certificate = any(
         key.endswith("ssl.client.auth") and text.strip().lower() == "required"
         for key, text in keys.items()
