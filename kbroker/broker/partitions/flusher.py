@@ -18,11 +18,12 @@ from typing import TYPE_CHECKING, Protocol
 
 import trio
 
-from kbroker.common import descriptors, threads
+from kbroker.common import threads
 from kbroker.common.alarm import Alarm
 from kbroker.common.containment import contain
 from kbroker.storage.errors import DiskError, DiskFull
 from kbroker.storage.log.flush import abandon_flush, begin_flush, finish_flush
+from kbroker.system.files.together import affordable_threads
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -37,8 +38,6 @@ if TYPE_CHECKING:
 
 # A producer's request of 1 MB has a batch of 16 kB for each of this many partitions.
 FLUSH_THREADS_MAX = 64
-# A flush holds about two descriptors, which appends cannot take back. So a low limit means fewer.
-DESCRIPTORS_A_FLUSH = 16
 # Backoff when disk space or descriptors are short. It doubles with each retry.
 SHORTAGE_PAUSE_S = 0.1
 SHORTAGE_PAUSE_MAX_S = 5.0
@@ -75,7 +74,7 @@ class Flusher:
         self._busy: dict[Partition, bool] = {}
         self._pauses_s: dict[Partition, float] = {}  # the next, after a shortage
         self._threads = 0
-        self._threads_max = min(FLUSH_THREADS_MAX, descriptors.limit() // DESCRIPTORS_A_FLUSH)
+        self._threads_max = max(1, affordable_threads(FLUSH_THREADS_MAX))
         self._alarm = Alarm(self._start_ready)
         self._is_start_due = False
         self._nursery: trio.Nursery | None = None

@@ -9,6 +9,7 @@ import threading
 from collections import deque
 from typing import TYPE_CHECKING, Final
 
+from kbroker.system.address_space import address_space_limit
 from kbroker.system.processes import descriptor_limit
 
 if TYPE_CHECKING:
@@ -18,6 +19,17 @@ WIDTH_MAX: Final = 64  # calls of one `run` at a time
 THREADS_MAX: Final = 256
 # Each call may open a few files, and the logs leave only a quarter of the descriptors free.
 _DESCRIPTORS_A_THREAD: Final = 16
+# A thread's stack takes 8 MiB, and mappings and requests need most of a limited address space.
+_ADDRESS_BYTES_A_THREAD: Final = 64 << 20
+
+
+def affordable_threads(most: int) -> int:
+    """Return how many threads of a pool may sync at once, within the limits of the process."""
+    limits = (
+        (descriptor_limit(), _DESCRIPTORS_A_THREAD),
+        (address_space_limit(), _ADDRESS_BYTES_A_THREAD),
+    )
+    return min([most, *(limit // share for limit, share in limits if limit is not None)])
 
 
 class Together:
@@ -60,9 +72,7 @@ class Together:
         return [errors.pop(number) for number in sorted(errors)]
 
     def _start(self, work: Callable[[], None]) -> threading.Thread | None:
-        limit = descriptor_limit()
-        most = THREADS_MAX if limit is None else min(THREADS_MAX, limit // _DESCRIPTORS_A_THREAD)
-        if self._count(1) <= most:
+        if self._count(1) <= affordable_threads(THREADS_MAX):
             thread = threading.Thread(target=work, name="kbroker sync", daemon=True)
             try:
                 thread.start()

@@ -15,13 +15,14 @@ import trio.testing
 
 from kbroker.broker.partitions import flusher
 from kbroker.broker.server.purgatory import Purgatory
-from kbroker.common import descriptors, threads
+from kbroker.common import threads
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import has_clean_shutdown
 from kbroker.storage.disk.flush_plan import FlushPlan
 from kbroker.storage.errors import DiskError, OutOfDescriptors
 from kbroker.storage.log.follower_append import append_assigned
+from kbroker.system.files import together
 from tests.kbroker.broker.broker_parts import NOW_MS, new_directory
 from tests.kbroker.broker.handlers.data_path import batch
 from tests.kbroker.broker.partitions.topic_logs import let_time_pass_until
@@ -264,15 +265,16 @@ async def test_the_end_of_a_flush_sends_its_responses_and_starts_the_next_one(st
     assert rig.partition.high_watermark == 2
 
 
-@pytest.mark.parametrize("limited", ["threads", "open files"])
+@pytest.mark.parametrize("limited", ["threads", "address space", "open files"])
 async def test_flushes_beyond_the_limit_wait_for_a_thread_in_order(
     started, nursery, monkeypatch, limited
 ):
     if limited == "threads":
         monkeypatch.setattr(flusher, "FLUSH_THREADS_MAX", 2)
+    elif limited == "address space":
+        monkeypatch.setattr(together, "address_space_limit", lambda: 128 << 20)
     else:
-        monkeypatch.setattr(descriptors, "limit", lambda: 2 * flusher.DESCRIPTORS_A_FLUSH)
-        monkeypatch.setattr(descriptors, "is_short", lambda: False)
+        monkeypatch.setattr(together, "descriptor_limit", lambda: 32)
     rig = TopicLogs()
     await rig.add_topic(4, AT_EACH)
     await nursery.start(rig.flusher.run)
