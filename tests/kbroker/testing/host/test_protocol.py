@@ -249,7 +249,10 @@ def test_the_report_has_the_errors_and_the_log_of_only_its_broker(host, start):
 
     host.call(started["broker"], "faults/clear")
     host.call(started["broker"], "configs/set", topic="t", configs={"cleanup.policy": "compact"})
-    assert subprocess.run(command, input=b"no key\n", capture_output=True).returncode == 1
+    # Not `kbroker produce`, which would refuse the record before the broker sees it.
+    producer = Producer({"bootstrap.servers": started["bootstrap"]})
+    producer.produce("t", b"no key")
+    assert producer.flush(TIMEOUT_S) == 0
     failed = {"broker": started["broker"], "failed_test": "test_it"}
     assert "without a key" in host.ask("report", **failed)["text"].partition("\nLog:\n")[2]
     later = host.ask("report", **failed, began_ms=int(time.time() * 1000) + 1)["text"]
