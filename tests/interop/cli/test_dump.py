@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from itertools import batched
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -30,11 +31,12 @@ def data(start_broker: Callable[[Mapping[str, str]], BrokerProcess]) -> Iterator
     broker = start_broker({"log.index.interval.bytes": "1024"})
     try:
         at = broker.bootstrap
-        lines = "".join(f"key {number}:value {number}\n" for number in range(RECORDS))
+        lines = [f"key {number}:value {number}\n" for number in range(RECORDS)]
         for codec in CODECS:
             kbroker(at, "topics", "create", f"{codec}:1")
             words = ("--key-separator", ":", "--compression", codec, "--header", "h=1")
-            kbroker(at, "produce", codec, *words, stdin=lines)
+            for part in batched(lines, RECORDS // 4, strict=False):  # at least a batch each
+                kbroker(at, "produce", codec, *words, stdin="".join(part))
         kbroker(at, "produce", "none", "--no-idempotence", stdin="schön ✓\n")
         reset = ("groups", "reset-offsets", "g", "--topic", "none", "--to-latest", "--execute")
         kbroker(at, *reset)
