@@ -26,6 +26,7 @@ PIECE_BYTES: Final = 1 << 20  # decompressed
 WINDOW_OFFSETS: Final = 100_000  # that are searched at first for the last records
 # These depend on the source's brokers, and another cluster may refuse them or every write.
 _CLUSTER_PREFIXES: Final = ("min.insync.", "leader.", "follower.", "remote.", "local.")
+_UNLIMITED_RETENTION: Final = {"retention.ms": "-1", "retention.bytes": "-1"}
 
 
 class Selection(NamedTuple):
@@ -141,8 +142,11 @@ async def _portable_configs(
     except BrokerError as error:  # the right to read does not include DescribeConfigs
         if error.code is not ErrorCode.TOPIC_AUTHORIZATION_FAILED:
             raise
-        warn(f"The configs of {topic!r} are left out: this user may not describe them.")
-        return {}
+        warn(
+            f"This user may not describe the configs of {topic!r}. They are left out, and its "
+            "retention becomes unlimited, so that no record is deleted which the source keeps."
+        )
+        return dict(_UNLIMITED_RETENTION)
     own = {
         each.name: each.value
         for each in described

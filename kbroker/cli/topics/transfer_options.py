@@ -18,7 +18,8 @@ schemas and committed records that the topics had when the command started. See 
 
 The schemas are all versions of TOPIC-key and TOPIC-value, and those that they refer to or that the
 records use. Offsets, groups, ACLs and the configs that depend on the source's brokers, such as
-min.insync.replicas, are not moved.
+min.insync.replicas, are not moved. Without the right DescribeConfigs, no config is moved, and the
+topic gets an unlimited retention.
 
 examples:
   kbroker topics export orders payments > shop.jsonl

@@ -402,6 +402,27 @@ def test_configs_of_the_sources_brokers_are_left_out(shell, source, topic):
     assert "left out: min.insync.replicas" in errors
 
 
+def test_a_topic_whose_configs_the_user_may_not_describe_is_moved_without_a_retention(
+    shell, target, topic
+):
+    """It may be compacted, and then the target's default retention would delete its keys."""
+    authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    settings = {"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true"}
+    with broker(topics=[f"{topic}:1:cleanup.policy=compact"], settings=settings) as guarded:
+        guarded.produce(topic, [{"key": "k", "value": "v"}])
+        at = f"--bootstrap={guarded.bootstrap}"
+        shell.run("acls", "add", "--principal=*", f"--topic={topic}", "--operation=read", at)
+
+        _, errors = shell.run_with_errors(
+            "topics", "copy", topic, at, f"--to-bootstrap={target.bootstrap}"
+        )
+
+    assert "may not describe" in errors
+    assert values(target, topic) == [b"v"]
+    configs = target.configs.get(topic=topic)
+    assert (configs["retention.ms"], configs["retention.bytes"]) == ("-1", "-1")
+
+
 def test_the_target_of_a_copy_gets_only_its_own_logins(shell, source, topic, monkeypatch):
     Http(source.registry_url).register(f"{topic}-value", record(a="int"))
     source.produce(topic, [{"value": {"a": 1}}])
