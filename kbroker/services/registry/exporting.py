@@ -144,7 +144,7 @@ class SchemaExport:
             raise UserError(f"Cannot read {what}: {error}") from error
         line = {"subject": subject, "id": fields["id"], "type": schema.type, "schema": schema.text}
         line |= {each: fields[each] for each in ("guid", *CONTRACT_FIELDS) if fields.get(each)}
-        if not given and (level := (self._get(f"/config/{name}") or {}).get("compatibilityLevel")):
+        if not given and (level := self._level(name)):
             line["compatibility"] = level
         given[number] = line | ({"deleted": True} if is_deleted else {})
         for reference in schema.references:
@@ -154,6 +154,11 @@ class SchemaExport:
             named = {"name": reference.name, "subject": reference.subject, "id": found["id"]}
             given[number].setdefault("references", []).append(named)
         self._lines.append(given[number])
+
+    def _level(self, name: str) -> object:
+        """Return the level of a subject that has a config, which may inherit that field."""
+        config = self._get(f"/config/{name}") and self._get(f"/config/{name}?defaultToGlobal=true")
+        return (config or {}).get("compatibilityLevel")
 
     def _get(self, path: str) -> Any:
         """Return None for what the registry lacks."""

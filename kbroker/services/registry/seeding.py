@@ -163,12 +163,15 @@ class _StateRegistrar(Registrar):
         return found
 
     def _level(self, subject: str) -> str | None:
-        own = self._state.settings.get((CONFIG, self._full_name(subject)), {})
-        return own.get("compatibilityLevel")
+        return self._own_config(subject).get("compatibilityLevel")
 
     def _set_level(self, subject: str, level: str | None) -> None:
-        handle = settings.delete_config if level is None else settings.set_config
+        is_empty = level is None and self._own_config(subject).keys() == {"compatibilityLevel"}
+        handle = settings.delete_config if is_empty else settings.set_config
         self._call(handle, {"scope": subject}, {"compatibility": level})
+
+    def _own_config(self, subject: str) -> Fields:
+        return self._state.settings.get((CONFIG, self._full_name(subject)), {})
 
     def _delete(self, subject: str, number: int) -> None:
         self._call(deletion.delete_version, {"subject": subject, "version": str(number)}, {})

@@ -23,6 +23,7 @@ DEFAULTS: Final[dict[str, Fields]] = {
     MODE: {"mode": "READWRITE"},
 }
 GLOBAL_SCOPE: Final = in_context(GLOBAL_CONTEXT, "")
+_ALIASES: Final = ("alias", "aliasForDeks")  # the fields of a config that are not inherited
 # Replaying a malformed record raises one of these.
 REPLAY_ERRORS: Final = (
     ValueError,
@@ -193,12 +194,13 @@ class State:
     def setting(self, kind: str, subject: str | None) -> Fields:
         """Return the config or the mode that is in effect for a subject.
 
-        As in Confluent's registry, the nearest one applies as a whole.
+        Each field comes from the subject, or else its context, or else the global context.
         """
-        for scope in (subject, in_context(context_of(subject), "") or None, GLOBAL_SCOPE):
-            if (kind, scope) in self.settings:
-                return DEFAULTS[kind] | self.settings[kind, scope]
-        return DEFAULTS[kind]
+        found = DEFAULTS[kind]
+        for scope in (GLOBAL_SCOPE, in_context(context_of(subject), "") or None, subject):
+            inherited = {name: value for name, value in found.items() if name not in _ALIASES}
+            found = inherited | self.settings.get((kind, scope), {})
+        return found
 
     def versions(self, subject: str, *, deleted: bool = False) -> list[Version]:
         """List a subject's versions, oldest first. `deleted` includes soft-deleted ones."""

@@ -140,6 +140,20 @@ def test_a_subject_keeps_its_history_although_its_versions_conflict(move, source
     assert theirs(f"GET /config/{subject}")["compatibilityLevel"] == "FULL"
 
 
+def test_a_subject_whose_config_inherits_its_level_is_moved_with_that_level(move, source, target):
+    topic, ours = new_name(), Http(source.registry_url)
+    ours("PUT /config/:.__GLOBAL:", compatibility="FULL")
+    ours(f"PUT /config/{topic}-value", normalize=True)
+    ours.register(f"{topic}-value", record(a="int"))
+    source.produce(topic, [{"value": {"a": 1}}])
+
+    move(topic)
+    ours("DELETE /config/:.__GLOBAL:")
+
+    config = Http(target.registry_url)(f"GET /config/{topic}-value")
+    assert config["compatibilityLevel"] == "FULL"
+
+
 def test_a_subject_of_the_target_that_conflicts_stops_the_transfer(move, source, target):
     topic, theirs = new_name(), Http(target.registry_url)
     Http(source.registry_url).register(f"{topic}-value", record(a="int"))

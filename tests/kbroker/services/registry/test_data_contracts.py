@@ -44,13 +44,38 @@ def test_a_config_that_was_read_can_be_written_back_and_null_removes_a_field(api
     assert api("GET /config/s") == {"compatibilityLevel": "FULL"}
 
 
-def test_a_subject_with_its_own_config_inherits_nothing(api):
-    api("PUT /config", compatibility="NONE", normalize=True)
-    api("PUT /config/s", compatibilityGroup="g")
-    assert api("GET /config/s?defaultToGlobal=true") == {
-        "compatibilityLevel": "BACKWARD",
-        "compatibilityGroup": "g",
+@pytest.mark.parametrize(("context", "scope"), [("", ""), (":.c:", "/:.c:")])
+def test_a_config_inherits_each_field_that_it_lacks_except_the_alias(api, context, scope):
+    api("PUT /config/:.__GLOBAL:", compatibility="NONE", normalize=True, compatibilityGroup="a")
+    api(f"PUT /config{scope}", normalize=False, compatibilityGroup="b", alias="other")
+    api(f"PUT /config/{context}s", compatibilityGroup="c")
+    assert api(f"GET /config/{context}s?defaultToGlobal=true") == {
+        "compatibilityLevel": "NONE",
+        "normalize": False,
+        "compatibilityGroup": "c",
     }
+    assert api(f"GET /config{scope}?defaultToGlobal=true")["alias"] == "other"
+
+
+def test_another_context_does_not_inherit_the_config_of_the_default_context(api):
+    api("PUT /config", compatibility="NONE")
+    api("PUT /config/:.c:s", normalize=True)
+    assert api("GET /config/:.c:s?defaultToGlobal=true")["compatibilityLevel"] == "BACKWARD"
+
+
+def test_a_subject_that_sets_only_normalize_keeps_the_global_level(api):
+    api("PUT /config", compatibility="FULL_TRANSITIVE")
+    api("PUT /config/s", normalize=True)
+    assert (api.register("s", V1), api.register("s", record())) == (1, 40901)
+
+
+@pytest.mark.parametrize("layer", ["default", "override"])
+def test_a_subject_that_sets_only_its_level_keeps_the_global_rules_and_metadata(api, layer):
+    rules, metadata = {"domainRules": [rule("r", disabled=False)]}, properties(owner="a")
+    api("PUT /config", **{f"{layer}RuleSet": rules, f"{layer}Metadata": metadata})
+    api("PUT /config/s", compatibility="NONE")
+    found = api("POST /subjects/s/versions", schema=V1)
+    assert (found["ruleSet"], found["metadata"]) == (rules, metadata)
 
 
 def test_a_known_schema_can_be_registered_again_in_readonly_mode(api):
