@@ -62,8 +62,7 @@ def stems(ids):
 
 def test_the_page_has_an_anchor_for_each_id():
     page = (DOCS / "mistakes" / "services.md").read_text("utf-8")
-    # The JSON still has the rule "repeated", whose heading is "duplicated".
-    assert sorted(re.findall(r'<a id="(.*?)">', page)) == sorted([*stems(OWN_IDS), "repeated"])
+    assert sorted(re.findall(r'<a id="(.*?)">', page)) == sorted(stems(OWN_IDS))
 
 
 def test_accept_takes_the_id_of_each_mistake_in_the_code():

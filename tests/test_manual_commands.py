@@ -9,7 +9,6 @@ from kbroker.cli.shared.options.kafka_options import as_positionals
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.drills import runner
 from kbroker.drills.faults.definitions import FAULTS
-from kbroker.drills.old_words import drill_names
 from kbroker.drills.plan import planning
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kit.signals import needs_posix
@@ -139,7 +138,7 @@ def test_every_option_in_prose_belongs_to_kbroker_or_to_a_program_beside_it():
 def is_drill_or_scenario(name):
     only, skip = ([], [name]) if name.endswith(":") else ([name], [])
     try:
-        planning.chosen_drills(drill_names(only), skip, LINKS, ["orders", "payments"])
+        planning.chosen_drills(only, skip, LINKS, ["orders", "payments"])
     except InvalidArgument:
         return False
     return True

@@ -26,7 +26,6 @@ from kbroker.drills.clock import MachineClock
 from kbroker.drills.example.client import put_python_on_path
 from kbroker.drills.interruption import Interruption
 from kbroker.drills.logs import silencer
-from kbroker.drills.old_words import drill_names
 from kbroker.drills.options import DECLARED, Options
 from kbroker.drills.options.declaring import Choice, Count, Option, Seconds, option_words
 from kbroker.drills.options.reading import names_in, read_options
@@ -277,7 +276,7 @@ def _repeating(arguments: argparse.Namespace) -> list[str]:
 
 def _chosen(arguments: argparse.Namespace) -> dict[str, str]:
     """Map the name of each chosen drill to a sentence on its fault. Raises UserError."""
-    only, skip = drill_names(arguments.only), drill_names(arguments.skip)
+    only, skip = arguments.only, arguments.skip
     if not arguments.service:
         return {each.name: each.fault for each in chosen_drills(only, skip)}
     from kbroker.drills.plan import planning

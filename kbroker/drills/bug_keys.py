@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 BugKey: TypeAlias = tuple[str, ...]
 
-NO_FAULT: Final = "calm"  # in place of a fault's name, as in the id "harm-after:calm"
+NO_FAULT: Final = "calm"  # in place of a fault's name; users' files have "harm-after:calm"
 ERROR_WORDS: Final = 4  # how many words identify a message; later ones are often a record's data
 _OF_PRODUCERS: Final = (Site.WRITE, Site.END, Site.ENLIST, Site.INIT, Site.PRODUCER_ID)
 _ERROR: Final = re.compile(r"\b(\w*(?:Exception|Error)\b|panic(?=:))(.*)")

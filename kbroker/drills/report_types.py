@@ -1,7 +1,7 @@
 """The outcome of drills, from which all reports are made.
 
 Users rely on these fields, which the JSON report and the result of `kbroker.testing.drill` have.
-`old_words.py` lists the few names and values that differ there.
+Raise `FORMAT` in `reports/files.py` if one is renamed, removed or given another meaning.
 """
 
 from __future__ import annotations

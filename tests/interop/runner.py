@@ -18,7 +18,6 @@ from pathlib import Path
 from typing import NamedTuple, get_args, get_origin, get_type_hints
 
 from kbroker.cli.shared.options.arguments import at_least
-from kbroker.drills.old_words import new_word, old_key, translated
 from kbroker.drills.report_types import DrillReport
 
 
@@ -31,7 +30,7 @@ class Run(NamedTuple):
     def report(self):
         if not self.saved:
             raise RuntimeError(f"kbroker drill wrote no report ({self.status}).\n{self.output}")
-        return translated(_typed(DrillReport, json.loads(self.saved)), new_word)
+        return _typed(DrillReport, json.loads(self.saved))
 
 
 def drill(program, *words, capture=False, **keys):
@@ -108,4 +107,4 @@ def _typed(kind, value):
     if not is_dataclass(kind):
         return value
     hints = get_type_hints(kind, localns={"Question": str})  # it is imported only for type checks
-    return kind(**{name: _typed(hint, value[old_key(kind, name)]) for name, hint in hints.items()})
+    return kind(**{name: _typed(hint, value[name]) for name, hint in hints.items()})

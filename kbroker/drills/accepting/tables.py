@@ -17,7 +17,6 @@ from kbroker.config.parsers.allowances import RULE_NAMES
 from kbroker.drills.catalogue import drill_named
 from kbroker.drills.faults.names import parse_scenario, why_misspelled, why_unknown_service
 from kbroker.drills.faults.scenarios import why_illegal
-from kbroker.drills.old_words import new_word
 from kbroker.drills.report_types import Accepted
 from kbroker.drills.wording import OWN_HARMS
 from kbroker.harness.control.errors import InvalidArgument, unknown
@@ -43,7 +42,7 @@ def read_accepted(
     """Convert the `[[accept]]` tables to entries. Raises InvalidArgument if one is not valid."""
 
     def read(table: Mapping[str, object]) -> Accepted:
-        reason, harm = _text(table, "reason"), new_word(_text(table, "harm"))
+        reason, harm = _text(table, "reason"), _text(table, "harm")
         if REASON in reason:
             raise InvalidArgument(f'Replace "{REASON}" with your reason, such as a ticket.')
         if harm not in HARMS:

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field, fields, replace
 from typing import TYPE_CHECKING, Final, Literal
 
 from kbroker.drills.catalogue import drill_named
-from kbroker.drills.old_words import drill_names
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.seed import Seed
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
@@ -49,10 +48,10 @@ class Options:
 
     command: list[str]  # empty if there are `named_services`
     only: Sequence[str] = option(
-        "--only DRILL,...", "names", "run only these drills", read=drill_names, **_OF_THE_WHOLE_RUN
+        "--only DRILL,...", "names", "run only these drills", **_OF_THE_WHOLE_RUN
     )
     skip: Sequence[str] = option(
-        "--skip DRILL,...", "names", "leave out these drills", read=drill_names, **_OF_THE_WHOLE_RUN
+        "--skip DRILL,...", "names", "leave out these drills", **_OF_THE_WHOLE_RUN
     )
     jobs: int = option(
         "--jobs N",

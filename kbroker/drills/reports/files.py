@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import json
-from dataclasses import replace
+from dataclasses import asdict
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.markup import element, junit_document
 from kbroker.drills import wording
-from kbroker.drills.old_words import old_word, translated, with_old_keys
 
 from . import text
 from .coverage import accepted_state_text, accepted_title, coverage, essential_text
@@ -18,6 +17,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.report_types import AcceptedResult, DrillReport, DrillResult
 
+FORMAT: Final = 2  # of the JSON; a report without the key has format 1
 SUITE: Final = "kbroker drill"
 OUTPUT_LINES_MAX: Final = 200
 LIST_MAX: Final = 50  # groups that no fault has hit, and things not checked
@@ -26,25 +26,20 @@ LIST_MAX: Final = 50  # groups that no fault has hit, and things not checked
 def json_text(report: DrillReport) -> str:
     """Return all fields of the report, uncut, and its conclusion as `summary`."""
     document = {
-        "bugs": [],  # only to put them first
+        "format": FORMAT,
+        "bugs": [],  # only to put them at the top
         "summary": wording.conclusion(report),
         "coverage": coverage(report),
-        **_json_of(report),
+        **asdict(report),
     }
     document["bugs"] = [
         {"title": wording.bug_title(report, number), "service": wording.service_to_blame(each)}
-        | _json_of(each)
+        | asdict(each)
         for number, each in enumerate(report.bugs, 1)
     ]
-    document["drills"] = [
-        _json_of(each) | {"is_untried": each.is_untried} for each in report.drills
-    ]
+    document["drills"] = [asdict(each) | {"is_untried": each.is_untried} for each in report.drills]
     # Only ASCII, since the undecodable bytes of a command line cannot be written as UTF-8.
     return json.dumps(document, indent=2) + "\n"
-
-
-def _json_of(part: object) -> dict[str, object]:
-    return dict(with_old_keys(translated(part, old_word)))
 
 
 def junit_text(report: DrillReport) -> str:
@@ -76,7 +71,7 @@ def _undone_case(kind: str, name: str, state: str, reason: str) -> Element:
 
 
 def _accepted_case(entry: AcceptedResult) -> Element:
-    name = accepted_title(replace(entry, harm=old_word(entry.harm)))
+    name = accepted_title(entry)
     case = element("testcase", classname=f"{SUITE} accepted", name=name, time="0")
     state = f"{accepted_state_text(entry)} Reason: {wording.one_line(entry.reason)}"
     if entry.state == "no longer fails":
@@ -87,14 +82,12 @@ def _accepted_case(entry: AcceptedResult) -> Element:
 
 
 def _test_case(drill: DrillResult) -> Element:
-    case = element(
-        "testcase", classname=SUITE, name=old_word(drill.name), time=f"{drill.seconds:.3f}"
-    )
+    case = element("testcase", classname=SUITE, name=drill.name, time=f"{drill.seconds:.3f}")
     reason = wording.one_line(wording.reason_of(drill))
     lines = text.remark_lines([drill])
     lines += (f"Not checked: {each}" for each in wording.first_of(drill.unchecked, LIST_MAX))
     if drill.result == "failed":
-        rule = next((old_word(each.rule) for each in wording.errors_in(drill)), "failed")
+        rule = next((each.rule for each in wording.errors_in(drill)), "failed")
         case.append(element("failure", text.failure_text(drill), message=reason, type=rule))
         lines += wording.output_lines(drill, OUTPUT_LINES_MAX)
     elif drill.result == "not reached" or drill.outcome == "accepted":

@@ -11,7 +11,6 @@ from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.bug_grouping import setup_problem
 from kbroker.drills.catalogue import BASELINE
-from kbroker.drills.old_words import new_word, old_word, translated
 from kbroker.drills.report_types import DrillReport
 from kbroker.drills.wording import first_of, one_line
 
@@ -41,17 +40,16 @@ _STORY_TIME: Final = re.compile(r" +-?\d+\.\d\d s  ")
 
 
 class PrintableReport(DrillReport):
-    """A report for programs, with the values of the JSON. Its `str` is the bugs and the summary."""
+    """A report whose `str` is the bugs and the summary."""
 
     __slots__ = ()
 
     @classmethod
     def of(cls, report: DrillReport) -> PrintableReport:
-        report = translated(report, old_word)
         return cls(**{each.name: getattr(report, each.name) for each in fields(report)})
 
     def __str__(self) -> str:
-        return brief(translated(self, new_word))
+        return brief(self)
 
 
 def line(result: DrillResult, baseline: DrillResult | None = None, width: int = NAME_WIDTH) -> str:

@@ -15,7 +15,6 @@ import trio
 
 from kbroker.common.jobs import keep_running
 from kbroker.drills.monitor import Monitor
-from kbroker.drills.old_words import new_word
 from kbroker.drills.timeline import Noted
 from kbroker.harness.check.events import Written
 from kbroker.harness.control.reports import incident_text
@@ -59,7 +58,7 @@ class DrillAccount(TypedDict):
 
 def named_drilling(hub: Hub, name: str) -> Drilling:
     """Return the fault injector for the drill called `name`. Raises InvalidArgument."""
-    return Drilling(hub, find_drill(new_word(name)))
+    return Drilling(hub, find_drill(name))
 
 
 class Drilling(Monitor):

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.common.inputs import UserError
-from kbroker.drills.old_words import old_word
 from kbroker.drills.own_findings import own_finding
 from kbroker.drills.sandbox import check_no_failures, open_sandbox
 from kbroker.harness.control.link import plain_nursery
@@ -73,7 +72,7 @@ class Suite:
 
                 keys = {
                     **drill.settings,
-                    DRILL_KEY: old_word(drill.name),
+                    DRILL_KEY: drill.name,
                     DRILL_DIR_KEY: directory.path,
                 }
                 environment = sandbox.environment | {VARIABLES[key]: keys[key] for key in keys}

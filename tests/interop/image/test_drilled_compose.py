@@ -35,6 +35,6 @@ def test_a_compose_system_shows_its_one_bug_and_leaves_no_container(engine, tmp_
     assert done.returncode == 65, done.stdout + done.stderr
     drills = {e["name"]: e for e in json.loads((tmp_path / "report.json").read_text())["drills"]}
     results = {name: each["result"] for name, each in drills.items()}
-    assert results == dict.fromkeys(["calm", *HARMLESS], "ok") | {CRASH: "failed"}, done.stdout
+    assert results == dict.fromkeys(["baseline", *HARMLESS], "ok") | {CRASH: "failed"}, done.stdout
     assert drills[CRASH]["findings"][0]["service"] == "payments"
     assert engine.podman("ps", "--all", "--quiet").stdout == ""

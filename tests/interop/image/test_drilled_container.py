@@ -39,5 +39,5 @@ def test_a_service_in_a_container_gets_its_signals_and_is_gone_afterwards(engine
     assert done.returncode == 0, done.stdout + done.stderr
     drills = json.loads((tmp_path / "report.json").read_text())["drills"]
     results = {each["name"]: each["result"] for each in drills}
-    assert results == dict.fromkeys(("calm", *DRILLS), "ok"), done.stdout
+    assert results == dict.fromkeys(("baseline", *DRILLS), "ok"), done.stdout
     assert engine.podman("ps", "--quiet").stdout == ""

@@ -123,7 +123,7 @@ def test_a_node_test_that_never_stops_its_broker_still_reports_its_mistake(tmp_p
 
     results, printed = drills(project, "lost-response", "node", "order.js")
 
-    assert results == {"calm": "ok", "lost-response": "failed"}, printed
+    assert results == {"baseline": "ok", "lost-response": "failed"}, printed
     assert "stored-twice" in printed
     assert "did not stop" not in printed
 
@@ -137,7 +137,7 @@ def test_a_drill_reaches_go_tests_although_their_results_could_be_cached(tmp_pat
 
     results, printed = drills(project, only, "go", "test", "-vet=off", ".")
 
-    assert results == dict.fromkeys(["calm", *only.split(",")], "ok"), printed
+    assert results == dict.fromkeys(["baseline", *only.split(",")], "ok"), printed
 
 
 @pytest.mark.java
@@ -151,4 +151,4 @@ def test_a_drill_reaches_the_brokers_of_java_tests(tmp_path, only):
 
     results, printed = drills(tmp_path, only, "java", *SHORT_LIVED.split(), "-cp", path, "Main")
 
-    assert results == dict.fromkeys(["calm", *only.split(",")], "ok"), printed
+    assert results == dict.fromkeys(["baseline", *only.split(",")], "ok"), printed

@@ -138,8 +138,7 @@ def test_a_single_broker_listens_on_the_port_and_jobs_are_not_repeated(options_o
     }
     got = options_of("--jobs", "2", "x")
     assert (got.jobs, got.repeat, got.expect) == (2, ["kbroker", "drill"], "at-least-once")
-    for word in ("baseline", "calm"):
-        assert list(options_of("--only", word, "x").only) == ["baseline"]
+    assert list(options_of("--only", "baseline", "x").only) == ["baseline"]
 
 
 @pytest.mark.parametrize(
@@ -255,7 +254,7 @@ def test_a_failure_has_status_65_and_is_in_all_three_files(capsys, tmp_path):
     assert (out.splitlines()[-1], "--report" in out) == (f"HTML report: {tmp_path}/report", False)
     (baseline,) = json.loads((tmp_path / "json").read_bytes())["drills"]
     assert (baseline["name"], baseline["result"], len(baseline["findings"])) == (
-        "calm",
+        "baseline",
         "failed",
         1,
     )

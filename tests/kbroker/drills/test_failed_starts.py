@@ -86,4 +86,4 @@ def test_each_report_shows_the_failed_start_before_the_bugs_of_other_services(fo
     outcome = report(drill("baseline", *errors, output="the last words"), is_service=True)
     text = form(outcome)
     assert "the last words" in text[text.index(SETUP_TITLE) : text.index("Bug 1 of 1")]
-    assert [each["harm"] for each in json.loads(json_text(outcome))["bugs"]] == ["repeated"]
+    assert [each["harm"] for each in json.loads(json_text(outcome))["bugs"]] == ["duplicated"]

@@ -133,7 +133,7 @@ def test_the_report_says_what_the_budget_has_left_untried():
     assert "The budget had time for 1 of their 3 scenarios." in html_text(report)
     found = json.loads(json_text(report))
     assert found["untried"] == untried
-    assert [each["result"] for each in found["drills"][1]["cells"]] == [
+    assert [each["result"] for each in found["drills"][1]["scenarios"]] == [
         "ok",
         "untried",
         "untried",
@@ -147,7 +147,7 @@ def test_the_json_keeps_its_results_and_adds_the_scenarios_and_the_count():
     assert (warned["result"], warned["has_warning"]) == ("ok", True)
     assert (failed["failures"], failed["repeats"], failed["confirmed_in"]) == (3, 3, "db.1+reset")
     parts = {"moment": "db.1", "fault": "reset", "incident": "sigkill", "is_essential": False}
-    assert failed["cells"] == [
+    assert failed["scenarios"] == [
         {"name": "db.1+reset+sigkill", "service": "", "result": "failed", **parts}
     ]
 

@@ -22,7 +22,7 @@ def test_the_json_has_every_drill_with_its_findings_and_timeline():
     assert [
         (each["name"], each["result"], len(each["findings"])) for each in document["drills"]
     ] == [
-        ("calm", "ok", 0),
+        ("baseline", "ok", 0),
         ("crash", "failed", 1),
         ("again", "failed", 2),
         ("aborted", "not reached", 0),
@@ -43,7 +43,7 @@ def test_junit_counts_failed_drills_and_skips_those_not_reached():
     counts = {"tests": "5", "failures": "2", "errors": "0", "skipped": "1"}
     assert root.attrib == root[0].attrib == {"name": "kbroker drill", "time": "7.500", **counts}
     assert {name: [each.tag for each in case] for name, case in cases(REPORT).items()} == {
-        "calm": [],
+        "baseline": [],
         "crash": ["failure", "system-out"],
         "again": ["failure"],
         "aborted": ["skipped"],
@@ -56,12 +56,12 @@ def test_junit_counts_failed_drills_and_skips_those_not_reached():
 
 def test_json_and_junit_lead_with_the_bugs():
     document = json.loads(json_text(REPORT))
-    assert next(iter(document)) == "bugs"
+    assert list(document)[:2] == ["format", "bugs"]
     assert [(e["title"], e["harm"], e["drills"], e["repeat"]) for e in document["bugs"]] == [
         ("Bug 1 of 2: records are lost", "lost", ["crash", "again"], "again crash"),
         ("Bug 2 of 2: the work gets stuck", "stuck", ["again"], "again again"),
     ]
-    assert list(cases(REPORT)) == ["crash", "again", "calm", "aborted", "zombie"]
+    assert list(cases(REPORT)) == ["crash", "again", "baseline", "aborted", "zombie"]
     listed = ElementTree.fromstring(junit_text(REPORT)).find("testsuite/system-out").text
     assert listed.startswith("Bug 1 of 2: records are lost\ncrash FAILED")
 

@@ -139,7 +139,7 @@ def test_a_correct_outbox_passes_with_all_its_results(drilled, period_s, patienc
     [
         ("count_with_ids", []),
         ("batch", []),
-        ("undercount", ["calm"]),
+        ("undercount", ["baseline"]),
         ("commit_then_count", ["commit+sigkill"]),
     ],
 )

@@ -42,11 +42,11 @@ def test_a_periodic_duplicate_is_one_bug_without_a_fault():
     ]
     report = drilled([*COPIER, "periodic"], *scenarios, "idle+trickle", jobs=1)
     (bug,) = report.bugs
-    assert (bug.harm, bug.drills) == ("repeated", ["calm"])
+    assert (bug.harm, bug.drills) == ("duplicated", ["baseline"])
     assert "duplicates records without any fault" in bug.example.findings[0].message
     assert not any(each.has_warning for each in report.drills)
 
 
 def test_a_consumer_whose_loop_has_ended_has_stopped_fetching():
-    (baseline,) = drilled([sys.executable, "-c", ONE_POLL], "calm", patience=8).drills
+    (baseline,) = drilled([sys.executable, "-c", ONE_POLL], "baseline", patience=8).drills
     assert "has stopped fetching" in baseline.reason

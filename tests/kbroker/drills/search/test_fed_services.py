@@ -58,6 +58,6 @@ def test_a_late_consumer_behind_an_api_is_awaited_and_can_be_evicted():
 
 @pytest.mark.full
 def test_a_consumer_that_skips_records_however_long_the_drills_wait_fails_the_baseline_run():
-    (baseline,) = drilled("lazy-consumer", 0, "calm", patience=5, **WITH_ROWS)
+    (baseline,) = drilled("lazy-consumer", 0, "baseline", patience=5, **WITH_ROWS)
     assert baseline.result == "failed"
     assert "began to read orders at its end" in baseline.reason

@@ -60,7 +60,7 @@ def test_a_service_that_stalls_in_a_recreated_topic_is_not_said_to_have_lost_rec
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("bug", "errors"), [("", []), ("counting", ["repeated"])])
+@pytest.mark.parametrize(("bug", "errors"), [("", []), ("counting", ["duplicated"])])
 def test_a_commit_that_counts_records_duplicates_some_after_gaps(folder, bug, errors):
     (result,) = results_of(f"transactional {bug}", "idle+restart-after-gaps", expect="exactly-once")
     assert [each.rule for each in result.findings if each.level == "error"] == errors

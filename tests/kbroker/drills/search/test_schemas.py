@@ -62,7 +62,7 @@ def test_a_correct_service_passes_bad_records_a_crash_and_a_backlog(seed):
     names = ["tombstone", "unreadable-record", "crash-at-work", "backlog"]
     report = drill(SERVICE, service=True, seed=seed, registry=True, only=names, identify=["order"])
     assert {each.name: each.result for each in report.drills} == dict.fromkeys(
-        ["calm", *names], "ok"
+        ["baseline", *names], "ok"
     )
 
 

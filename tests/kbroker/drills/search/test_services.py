@@ -34,7 +34,7 @@ def drilled(tmp_path, monkeypatch):
         text = "".join(f"{json.dumps(each)}\r\n" for each in lines)
         Path("seed.jsonl").write_bytes(text.encode("utf-8-sig"))
         words = [*command, *flags.split()]
-        report = drill(words, service=True, seed="seed.jsonl", only=only or ["calm"], **options)
+        report = drill(words, service=True, seed="seed.jsonl", only=only or ["baseline"], **options)
         return {each.name: each for each in report.drills}
 
     yield run
@@ -59,7 +59,7 @@ def test_a_correct_service_gets_the_signals_of_each_drill_in_several_jobs_and_pa
     results = drilled("kip-848", "crash-at-work", "deployment", "zombie", ordered=True, jobs=3)
     assert_all_ok(results)
     assert [each.name for each in results.values() if rules(each)] == []
-    assert results["calm"].records_per_second > 0
+    assert results["baseline"].records_per_second > 0
     assert results["crash-at-work"].faults[0] == "instance 1 got SIGKILL"
     assert [each.name for each in results["crash-at-work"].scenarios] == ["write+sigkill"]
     assert blows(results["deployment"]) == ["SIGTERM"]
@@ -192,7 +192,7 @@ def test_a_service_that_drops_the_batch_of_a_bad_record_fails(drilled):
 def test_a_service_that_commits_by_a_slow_timer_is_not_said_to_commit_nothing(drilled):
     result = drilled("auto-commit slow-timer", "idle+sigkill")["idle+sigkill"]
     assert (result.result, rules(result)) == ("ok", [])
-    assert [each.rule for each in result.findings] == ["repeated"]
+    assert [each.rule for each in result.findings] == ["duplicated"]
 
 
 @pytest.mark.full
@@ -207,14 +207,14 @@ def test_a_backlog_is_drained_and_has_a_rate(drilled):
 def test_a_time_in_the_results_is_masked_unless_the_identity_is_named(drilled):
     results = drilled("stamped", "crash-before-commit")
     assert_all_ok(results)
-    assert "the field at of invoices" in results["calm"].unchecked[0]
+    assert "the field at of invoices" in results["baseline"].unchecked[0]
     assert_all_ok(drilled("stamped", "crash-before-commit", identify=["order"]))
 
 
 @pytest.mark.full
 def test_records_of_the_seed_in_the_output_topic_are_no_results(drilled):
     old = [{"topic": "invoices", "value": "old"}]
-    (found,) = drilled("file", more=old)["calm"].findings
+    (found,) = drilled("file", more=old)["baseline"].findings
     assert "had no result" in found.message
 
 

@@ -37,11 +37,14 @@ def test_the_fixed_example_passes_and_only_the_killed_service_is_restarted(examp
 
     report = drill(**example, only=[CRASH], setup=": >started")
 
-    assert [(each.name, each.outcome) for each in report.drills] == [("calm", "ok"), (CRASH, "ok")]
+    assert [(each.name, each.outcome) for each in report.drills] == [
+        ("baseline", "ok"),
+        (CRASH, "ok"),
+    ]
     assert sorted(Path("started").read_text().split()) == [*["orders"] * 2, "payments", "shipping"]
 
 
 def test_a_service_whose_command_cannot_be_run_is_named(folder):
     services = {"billing": {"command": BILLING}, "audit": {"command": ["no-such-program"]}}
     with pytest.raises(BrokerFailed, match=r"audit.*no-such-program|no-such-program.*audit"):
-        drill(services=services, seed="seed.jsonl", only=["calm"], patience=4)
+        drill(services=services, seed="seed.jsonl", only=["baseline"], patience=4)

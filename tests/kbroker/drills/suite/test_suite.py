@@ -185,7 +185,7 @@ async def test_a_suite_gets_the_drill_and_its_settings_as_variables():
 @needs_posix("sh")
 def test_a_failed_baseline_run_is_the_only_run(script, reason):
     (baseline,) = drill(shell(script)).drills
-    assert (baseline.name, baseline.result, baseline.reason) == ("calm", "failed", reason)
+    assert (baseline.name, baseline.result, baseline.reason) == ("baseline", "failed", reason)
 
 
 def test_a_run_that_hangs_is_stopped_and_fails():
@@ -197,7 +197,7 @@ def test_a_run_that_hangs_is_stopped_and_fails():
 def test_the_limit_of_a_drill_comes_from_the_baseline_run(monkeypatch):
     monkeypatch.setattr(suite, "LIMIT_SLACK_S", 0)
     monkeypatch.setattr(suite, "LIMIT_FACTOR", 1)
-    script = f'[ $KBROKER_TEST_DRILL = calm ] || sleep 300; exec {sys.executable} -c "$0"'
+    script = f'[ $KBROKER_TEST_DRILL = baseline ] || sleep 300; exec {sys.executable} -c "$0"'
     report = drill([*shell(script), PRODUCER], only=["lost-response"])
     assert [each.rule for each in report.drills[1].findings] == ["stuck"]
 
@@ -338,7 +338,11 @@ def test_brokers_that_the_tests_never_stop_still_save_a_final_account(in_drill):
 @pytest.mark.parametrize(("allow", "expected"), [([], "failed"), (["stored-twice"], "ok")])
 def test_an_error_of_the_checker_fails_a_drill_unless_it_is_allowed(allow, expected):
     report = drill([sys.executable, "-c", PRODUCER], only=["lost-response", "aborted"], allow=allow)
-    assert outcomes(report) == {"calm": "ok", "lost-response": expected, "aborted": "not reached"}
+    assert outcomes(report) == {
+        "baseline": "ok",
+        "lost-response": expected,
+        "aborted": "not reached",
+    }
 
 
 def users_tests(test=""):
@@ -360,7 +364,7 @@ def users_tests(test=""):
 def test_a_drill_exposes_a_bug_in_a_suite_that_uses_the_fixture(monkeypatch, bug, test, name):
     monkeypatch.setenv("BUG", bug)
     report = drill(users_tests(f"::test_{test}"), only=[name])
-    assert outcomes(report) == {"calm": "ok", name: "failed"}
+    assert outcomes(report) == {"baseline": "ok", name: "failed"}
     assert "did not happen" not in report.drills[1].reason
 
 
@@ -382,4 +386,4 @@ def test_a_correct_suite_survives_the_drills_of_the_cluster_fixture(monkeypatch)
 def test_a_correct_producer_passes_the_lost_node_drill_on_three_nodes():
     script = PRODUCER.replace('"log_level"', '"enable.idempotence": True, "log_level"')
     report = drill([sys.executable, "-c", script], nodes=3, topics=["orders"], only=["lost-node"])
-    assert outcomes(report) == {"calm": "ok", "lost-node": "ok"}
+    assert outcomes(report) == {"baseline": "ok", "lost-node": "ok"}

@@ -52,5 +52,5 @@ def test_a_service_is_watched_for_shared_files_even_if_the_user_sets_the_jobs(
 
     seen = []
     monkeypatch.setattr(drilled, "baseline_run", run_baseline)
-    drill(service=True, seed="seed.jsonl", only=["calm"], jobs=2, **options)
+    drill(service=True, seed="seed.jsonl", only=["baseline"], jobs=2, **options)
     assert seen == [(is_separate, 2)]
