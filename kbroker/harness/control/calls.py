@@ -138,6 +138,9 @@ class Calls(Protocol):
     async def write_seed_notes(self, *, notes: SeedNotes) -> None:
         """Store which records of a seed the topics have got, durably."""
 
+    async def keep_schema_ids(self, *, last_ids: dict[str, int]) -> dict[str, int]:
+        """Store the highest id of each context if the data outlives the node. Return all stored."""
+
     async def read_files(self, *, bytes_max: int) -> Files:
         """Return the files of a stopped broker, for a snapshot."""
 

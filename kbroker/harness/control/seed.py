@@ -60,13 +60,13 @@ if TYPE_CHECKING:
     from kbroker.client.record_json.input import Chunk
     from kbroker.storage.record.scanner import New
 
+    from .hub import Hub
     from .messages import Fields
     from .seed_registrations import SchemaLine, SchemaUses
 
-    # It gets a client, `Hub.spread_metadata`, and the topics whose records are to be written.
+    # It also gets the topics whose records are to be written.
     PlantSchemas: TypeAlias = Callable[
-        [Cluster, Callable[[], Awaitable[None]], list[str]],
-        Awaitable[dict[str, list[Entry]] | None],
+        [Hub, Cluster, list[str]], Awaitable[dict[str, list[Entry]] | None]
     ]
 
 _DEFAULT_FIELDS: Final = (

@@ -33,14 +33,15 @@ from .errors import RegistryError
 from .formats import source_of
 from .registrar import Registered, Registrar
 from .state import CONFIG, Seeded, State, check_readable
-from .store import create_schemas_topic, read_state, stored_form
+from .store import create_schemas_topic, read_state, share_ids, stored_form
 from .validation import validates_new_schemas
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterable
+    from collections.abc import Iterable
 
     from kbroker.client.cluster import Cluster
     from kbroker.harness.control.entries import Entry
+    from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.seed import Seed
     from kbroker.harness.control.seed_registrations import SchemaLine
 
@@ -62,8 +63,9 @@ def encode_seed(seed: Seed) -> Seed:
     """Return a seed whose records are bytes, and which can plant its schemas. Raises UserError."""
     if SCHEMAS_TOPIC in seed.records:
         raise UserError(f"A seed cannot have both schemas and records for {SCHEMAS_TOPIC}.")
-    registrar = _StateRegistrar(seed, State())
-    planter = _Planter(seed, registrar.changes)
+    state = State()
+    registrar = _StateRegistrar(seed, state)
+    planter = _Planter(seed, registrar.changes, state.last_ids)
     records = registrar.encoded(seed.records)
     return replace(seed, records=records, unencoded=seed.records, plant_schemas=planter.plant)
 
@@ -72,24 +74,29 @@ def encode_seed(seed: Seed) -> Seed:
 class _Planter:
     given: Seed  # with its records as JSON
     changes: list[Record]  # for an empty registry
+    last_ids: dict[str, int]  # after those changes
 
     async def plant(
-        self, cluster: Cluster, spread_metadata: Callable[[], Awaitable[None]], topics: list[str]
+        self, hub: Hub, cluster: Cluster, topics: list[str]
     ) -> dict[str, list[Entry]] | None:
         """See `Seed.plant_schemas`."""
-        await create_schemas_topic(cluster, spread_metadata)
+        await create_schemas_topic(cluster, hub.spread_metadata)
         state, changes, records = await read_state(cluster), self.changes, None
+        await share_ids(hub, state)
+        last_ids = self.last_ids
         if state.last_ids or state.settings:
             try:
                 registrar = await trio.to_thread.run_sync(_StateRegistrar, self.given, state)
                 records = await trio.to_thread.run_sync(registrar.encoded, topics)
             except UserError as error:
                 raise ControlError(str(error)) from error
-            changes = registrar.changes
+            changes, last_ids = registrar.changes, state.last_ids
             if left := registrar.differing_subjects():
                 logger.warning(_LEFT, ", ".join(left))
         if changes:
             await write_records(cluster, SCHEMAS_TOPIC, [stored_form(each) for each in changes])
+            state.count_ids(last_ids)
+            await share_ids(hub, state)
         return records
 
 

@@ -1,6 +1,6 @@
 """What the records of `_schemas` add up to. Keys and values are JSON in Confluent's layout.
 
-The state changes only in `replay`.
+The state changes only in `replay`, except that `count_ids` can add the ids of lost records.
 """
 
 from __future__ import annotations
@@ -141,7 +141,7 @@ class State:
             case {"keytype": "SCHEMA"}, {"subject": str(), "version": int(), "id": int()}:
                 assert value is not None
                 # A client has this id even if the schema turns out to be unreadable.
-                self._count_id(context_of(value["subject"]), value["id"])
+                self.count_ids({context_of(value["subject"]): value["id"]})
                 place = value["subject"], value["version"], value["id"]
                 flags = bool(value.get("deleted")), bool(value.get("canonical"))
                 self._add(Version(*place, schema_from(value), *flags, timestamp_ms))
@@ -165,8 +165,7 @@ class State:
             case {"keytype": "NOOP"}, {"writer": str(writer), "lastId": int(last)}:
                 assert value is not None
                 self.writer = writer
-                for context, number in {DEFAULT_CONTEXT: last, **value.get("lastIds", {})}.items():
-                    self._count_id(context, number)
+                self.count_ids({DEFAULT_CONTEXT: last, **value.get("lastIds", {})})
             case {"keytype": "SEED", "subject": str(subject)}, {"versions": dict(by_line)}:
                 assert value is not None
                 versions = {line: (int(each[0]), int(each[1])) for line, each in by_line.items()}
@@ -268,8 +267,9 @@ class State:
         """Return True for an id or a GUID of any context, even if its schema is deleted."""
         return schema_id in self._given
 
-    def _count_id(self, context: str, schema_id: int) -> None:
-        self.last_ids[context] = max(self.last_ids.get(context, 0), schema_id)
+    def count_ids(self, given: dict[str, int]) -> None:
+        """Note an id for each of these contexts, so that only higher ones are given from now on."""
+        self.last_ids |= {name: max(self.last_ids.get(name, 0), n) for name, n in given.items()}
 
     def _indexes(self, version: Version) -> list[tuple[dict[Any, dict[Place, Version]], object]]:
         found: list[tuple[dict[Any, dict[Place, Version]], object]] = [

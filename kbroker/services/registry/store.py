@@ -3,7 +3,8 @@
 Before its first decision, and after a write whose outcome is unknown, the store appends a record
 with its name and reads up to that record. So it has seen every id that was given, and an earlier
 writer learns that it has been replaced. If the topic is deleted or truncated, the state is read
-anew, and only the highest ids are kept: records in other topics may still have them.
+anew, and only the highest ids are kept: records in other topics may still have them. The
+nodes keep those ids in a file too, for a registry that starts after the loss.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ import trio
 from kbroker.client.admin.topics import create_topic
 from kbroker.client.errors import BrokerError, ClientError, check
 from kbroker.client.record_json.forms import GivenRecord
+from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.operations.writing import write_records
 from kbroker.wire.errors import ErrorCode
@@ -178,7 +180,7 @@ class Store:
             state = State((await cluster.refresh([SCHEMAS_TOPIC])).cluster_id)
             # A reset or a restore takes back the records that have the ids, too.
             if self._source is not None and self._source[0] == self._hub.resets:
-                state.last_ids.update(self._replay.state.last_ids)
+                state.count_ids(self._replay.state.last_ids)
                 logger.warning(
                     "%s was deleted or truncated. The registry serves what is left of it, and "
                     "does not give the ids of lost schemas again",
@@ -201,6 +203,7 @@ class Store:
         await self._replay.catch_up(cluster)
         self._check_writer()
         self._is_certain = True
+        await share_ids(self._hub, self._replay.state)
 
     def _check_writer(self) -> None:
         if self._replay.state.writer != self._name:
@@ -231,6 +234,18 @@ async def read_state(cluster: Cluster) -> State:
     if await cluster.has_topic(SCHEMAS_TOPIC):
         await Replay(state).catch_up(cluster)
     return state
+
+
+async def share_ids(hub: Hub, state: State) -> None:
+    """Give the state and the running nodes' files the highest ids that any of them has.
+
+    A node that fails only causes a warning, because the topic has the ids too.
+    """
+    for node in await hub.running():
+        try:
+            state.count_ids(await node.ask(Calls.keep_schema_ids, last_ids=dict(state.last_ids)))
+        except ControlError as error:
+            logger.warning("Node %d cannot keep the highest schema ids: %s", node.id, error)
 
 
 def stored_form(record: Record, writer: str | None = None) -> GivenRecord:

@@ -37,7 +37,7 @@ from kbroker.harness.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST
 from kbroker.harness.control.targets import Filter
 from kbroker.storage.errors import StorageError
 
-from . import ageing, expiry, seed_notes
+from . import ageing, expiry, schema_ids, seed_notes
 from .appending import append_batches
 from .authentication import AuthenticationFaults
 from .disk import ControlledDisk
@@ -441,6 +441,12 @@ class Agent(Calls):
 
     async def write_seed_notes(self, *, notes: SeedNotes) -> None:
         await trio.to_thread.run_sync(seed_notes.write, self._disk, self._metadata_dir, notes)
+
+    async def keep_schema_ids(self, *, last_ids: dict[str, int]) -> dict[str, int]:
+        if self._disk.is_temporary:
+            return {}
+        place = self._disk, self._metadata_dir
+        return await trio.to_thread.run_sync(schema_ids.keep, *place, last_ids)
 
     async def read_files(self, *, bytes_max: int) -> Files:
         try:

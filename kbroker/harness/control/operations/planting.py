@@ -55,7 +55,7 @@ async def plant_seed(hub: Hub) -> None:
                     await _fit(hub, cluster, topics[name], extent, is_empty=plan.is_empty)
             records, wanted = seed.records, [name for name, plan in plans.items() if plan.indexes]
             if (plant := seed.plant_schemas) is not None:
-                records = await plant(cluster, hub.spread_metadata, wanted) or records
+                records = await plant(hub, cluster, wanted) or records
             await notes.add({e.topic_id: e.note_after for e in plans.values() if not e.indexes})
             for name in wanted:
                 plan = plans[name]

@@ -14,6 +14,7 @@ from kbroker.services.registry.schema import Schema
 from kbroker.services.registry.state import Version, writer_record
 from tests.kbroker.services.registry.clients import Http, record, reference
 from tests.kbroker.services.registry.costly import array, branches, varint
+from tests.kbroker.services.registry.shop import write_seed
 
 
 @pytest.fixture(scope="module")
@@ -98,6 +99,60 @@ def test_a_schema_that_is_registered_again_after_its_topic_was_deleted_is_stored
     assert api.register("a", record("A")) == 2
     shared.restore(shared.snapshot())
     assert api("GET /subjects/a/versions/1")["id"] == 2
+
+
+def on_kept_data(tmp_path, **options):
+    settings = {"log.dirs": tmp_path / "data"}
+    return testing.broker(registry=True, in_process=True, settings=settings, **options)
+
+
+def test_ids_are_not_reused_after_the_topic_was_deleted_and_the_broker_restarted(tmp_path):
+    with on_kept_data(tmp_path) as kafka:
+        api = Http(kafka.registry_url)
+        assert (api.register("a", record("A")), api.register(":.c:a", record("A"))) == (1, 1)
+        delete_topic(kafka)
+    with on_kept_data(tmp_path) as kafka:
+        api = Http(kafka.registry_url)
+        assert (api.register("b", record("B")), api.register(":.c:b", record("B"))) == (2, 2)
+        assert api("GET /schemas/ids/1") == 40403
+
+
+def test_an_edited_seed_does_not_reuse_its_ids_after_the_topic_was_deleted(tmp_path):
+    for schema, schema_id in (('"int"', 1), ('"string"', 2)):
+        seed = write_seed(tmp_path, [{"subject": "s", "type": "AVRO", "schema": schema}])
+        with on_kept_data(tmp_path, seed=seed) as kafka:
+            # Not through the registry, whose first request would note the ids too.
+            assert json.loads(kafka.records("_schemas")[0].value)["id"] == schema_id
+            delete_topic(kafka)
+
+
+def test_a_reset_and_a_restore_take_back_the_ids_of_a_kept_directory(tmp_path):
+    with on_kept_data(tmp_path) as kafka:
+        api = Http(kafka.registry_url)
+        assert api.register("a", record("A")) == 1
+        saved = kafka.snapshot()
+        assert api.register("b", record("B")) == 2
+        kafka.restore(saved)
+        assert api.register("c", record("C")) == 2
+        kafka.reset()
+        assert api.register("d", record("D")) == 1
+
+
+def test_the_ids_of_an_earlier_release_are_noted_at_the_first_request(tmp_path):
+    with on_kept_data(tmp_path) as kafka:
+        fill_topic(kafka, takeover("old"), registration("old", "a", 7))
+        assert Http(kafka.registry_url)("GET /subjects") == ["a"]
+        delete_topic(kafka)
+    with on_kept_data(tmp_path) as kafka:
+        assert Http(kafka.registry_url).register("b", record("B")) == 8
+
+
+@pytest.mark.parametrize("content", ["{", "[]", '{".": "7"}'])
+def test_a_damaged_file_of_ids_is_reported_and_the_registry_works(tmp_path, caplog, content):
+    with on_kept_data(tmp_path) as kafka:
+        (tmp_path / "data" / "kbroker.schema-ids-checkpoint").write_text(content)
+        assert Http(kafka.registry_url).register("a", record("A")) == 1
+    assert "kbroker.schema-ids-checkpoint is damaged" in caplog.text
 
 
 def test_nothing_is_served_from_a_topic_that_was_replaced_by_an_unfit_one(api, shared):
