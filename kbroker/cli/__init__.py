@@ -38,6 +38,7 @@ COMMANDS = {
     "configs": "show and change the configuration of topics, brokers and groups",
     "produce": "write lines from standard input or a file to a topic",
     "consume": "print the records of a topic",
+    "schemas": "list, show, register, check and delete the schemas of any schema registry",
     "groups": "list, describe and delete consumer groups; watch their lag and reset their offsets",
     "transactions": "list and describe transactions; find and abort those that hang",
     "acls": "list, add and remove ACLs",

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 from kbroker.cli.shared.options.arguments import add_action, add_actions, at_least, parse_settings
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
 from kbroker.cli.shared.streams.output import add_json, count_text
+from kbroker.cli.shared.streams.questions import agrees, is_attended
 from kbroker.client.admin.topics import LOSSES, add_partitions, create_topic, delete_topic
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.common.inputs import UserError, parse_topic
-from kbroker.system import streams
 from kbroker.system.tuning import import_without_collection, tuned_for_throughput
 from kbroker.wire.errors import ErrorCode
 
@@ -188,10 +188,8 @@ def _confirm_deletion(names: list[str]) -> None:
     """Say what is lost with each internal topic. Raises UserError if a person does not agree."""
     for name in (each for each in names if each in LOSSES):
         print(f"{name} is an internal topic. {LOSSES[name]}", file=sys.stderr)
-        if streams.is_terminal(sys.stdin) and sys.stderr.isatty():
-            print("Delete it? [y/N] ", end="", file=sys.stderr, flush=True)
-            if sys.stdin.buffer.readline().strip().lower() not in (b"y", b"yes"):
-                raise UserError("Nothing was deleted.")
+        if is_attended() and not agrees("Delete it?"):
+            raise UserError("Nothing was deleted.")
 
 
 async def _delete(cluster: Cluster, arguments: argparse.Namespace) -> None:

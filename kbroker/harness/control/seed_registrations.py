@@ -36,7 +36,7 @@ SCHEMA_LINE_FIELDS: Final = (
 )
 USE_FIELDS: Final = {"key_schemas": "key", "value_schemas": "value"}
 _GUID: Final = "[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-_TYPES: Final = {".avsc": "AVRO", ".proto": "PROTOBUF", ".json": "JSON"}
+TYPES_BY_EXTENSION: Final = {".avsc": "AVRO", ".proto": "PROTOBUF", ".json": "JSON"}
 
 
 class ReferenceLine(NamedTuple):
@@ -85,13 +85,13 @@ def parse_schema_line(fields: Fields, seed_path: str, where: str, position: int)
             raise UserError(f"{where}: file is not a valid path.")
         # A comment would not end at the carriage return of an old Mac editor.
         text = read_text(path, f"{where}: the file").replace("\r\n", "\n").replace("\r", "\n")
-        kind = kind or _TYPES.get(os.path.splitext(path)[1].lower(), "")
+        kind = kind or TYPES_BY_EXTENSION.get(os.path.splitext(path)[1].lower(), "")
         where = f"{where}, file {fields['file']}"
     elif not isinstance(text, str):
         text = json.dumps(text)
     if not text.strip():
         raise UserError(f"{where}: the schema is empty.")
-    if kind not in _TYPES.values():
+    if kind not in TYPES_BY_EXTENSION.values():
         raise UserError(f'{where} needs a "type" of AVRO, PROTOBUF or JSON.')
     listed = fields.get("references", [])
     if not isinstance(listed, list):

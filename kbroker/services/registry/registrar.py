@@ -42,6 +42,8 @@ class Registered(NamedTuple):
 class Registrar(ABC):
     """Takes the lines of one seed in their order. Its methods block, and raise UserError."""
 
+    avro_hint = 'add "type": "AVRO" to the line'
+
     def __init__(self) -> None:
         self.lines: dict[str, list[Registered]] = {}  # by the subject that the seed names
         self._by_position: dict[int, Registered] = {}
@@ -54,7 +56,7 @@ class Registrar(ABC):
             registered = self._register(line, body | line.contract)
         except RegistryError as error:
             may_be_avro = line.type == JSON and '"fields"' in line.text and line.id is None
-            hint = ' If it is Avro, add "type": "AVRO" to the line.' if may_be_avro else ""
+            hint = f" If it is Avro, {self.avro_hint}." if may_be_avro else ""
             raise UserError(f"{line.where}: {str(error).rstrip('.')}.{hint}") from error
         self.lines.setdefault(line.subject, []).append(registered)
         self._by_position[line.position] = registered

@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from starlette.requests import Request
     from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+    from kbroker.client.admin.subjects import Request as SendRequest
     from kbroker.client.cluster import Cluster
     from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.kept.archive import Manifest
@@ -110,7 +111,7 @@ class Console:
     control: Hub | None = None
     decode: Decode | None = None
     checked: Hub | None = None  # whose findings it shows, even without `control`
-    registry: schemas.Request | None = None
+    registry: SendRequest | None = None
     encode: Encode | None = None
     kept: Manifest | None = None  # of a failed test, whose brokers refuse changes
 

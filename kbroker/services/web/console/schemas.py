@@ -1,24 +1,31 @@
 """Lists, compares, checks and registers schemas, through the REST API of any schema registry.
 
-A new version starts from the version shown, and keeps its references. A subject's mode is its own
+A new version starts from the version shown, with its references. A subject's mode is its own
 or the one that it inherits. A read-only subject cannot be changed, and in the mode IMPORT no
 version can be added, since that would need an id. The values of sensitive metadata properties are
-neither shown nor compared. The name of a context, `.` and `..` are refused as subjects.
+neither shown nor compared.
 """
 
-import io
 import json
 import re
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
-from http import HTTPStatus
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Concatenate, Final
 from urllib.parse import quote
 
 import trio
 
+from kbroker.client.admin.subjects import (
+    NOT_A_SUBJECT,
+    InvalidSubject,
+    Request,
+    Subjects,
+    quoted,
+    readable_text,
+    summary,
+)
 from kbroker.client.record_json.forms import PARTS
+from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.operations.parameters import Topic
@@ -29,60 +36,48 @@ from .contracts import contract_lines, metadata_rows, rule_rows
 from .difference import unified_difference
 
 DIFF_LINES_MAX: Final = 5000  # of each version
-INDENTED_LENGTH_MAX: Final = 4 << 20  # deep nesting makes a schema a hundred times as long
-# Contexts, whose settings apply to many subjects, and path segments that a proxy would resolve.
-_NOT_A_SUBJECT: Final = re.compile(r"\.\.?|:[.*][^:]*:?")
 _CONTEXT: Final = re.compile(r":\.[^:]+:")  # at the start of a subject
 _GLOBAL_CONTEXT: Final = ":.__GLOBAL:"
 _OVERRIDE: Final = "READONLY_OVERRIDE"
-_STRING_OR_FLOAT: Final = re.compile(r'"(?:[^"\\]|\\.)*"|(?<![0-9])([0-9]+)\.0')
 
 Subject = Annotated[str, About("the name of the subject")]
 Version = Annotated[int | None, About("a version", minimum=1)]
 Draft = Annotated[dict[str, object], About("schema, schemaType and references")]
-# Sends a method, path and body, and returns the status and JSON. Blocks. Raises ValueError.
-Request = Callable[[str, str, object], tuple[int, object]]
-
-
-class NotFound(ControlError):
-    """The registry responded with 404."""
 
 
 @dataclass(frozen=True, slots=True)
 class Registry:
     request: Request
 
-    async def ask(self, method: str, path: str, body: object = None, kind: type = dict) -> Any:
-        """Return the response, which is of this kind. Raises ControlError."""
+    async def call[**P, T](
+        self, method: Callable[Concatenate[Subjects, P], T], *given: P.args, **named: P.kwargs
+    ) -> T:
+        """Call a method of `Subjects` in a thread. Raises ControlError."""
         try:
-            status, found = await trio.to_thread.run_sync(
-                self.request, method, path, body, abandon_on_cancel=True
+            return await trio.to_thread.run_sync(
+                lambda: method(Subjects(self.request), *given, **named), abandon_on_cancel=True
             )
-        except ValueError as error:
+        except InvalidSubject as error:
+            raise InvalidArgument(str(error)) from error
+        except UserError as error:
             raise ControlError(str(error)) from error
-        if status == HTTPStatus.OK and isinstance(found, kind):
-            return found
-        reason = found.get("message", found) if isinstance(found, dict) else found
-        refusal = NotFound if status == HTTPStatus.NOT_FOUND else ControlError
-        raise refusal(f"The registry responded with HTTP {status}: {reason!s:.4000}")
 
 
 async def listing(registry: Registry, search: Search = "", page: Page = 1) -> Fields:
     """List the subjects with their latest versions and compatibility levels."""
-    subjects = sorted(map(str, await registry.ask("GET", "/subjects", kind=list)))
+    subjects = await registry.call(Subjects.names)
     shown, pager = paged([each for each in subjects if matches(search, each)], page)
-    default = await _level(registry, "/config")
+    default = await registry.call(Subjects.level, None)
     rows: list[Fields] = []
     for subject in shown:
-        if _NOT_A_SUBJECT.fullmatch(subject):
+        if NOT_A_SUBJECT.fullmatch(subject):
             rows.append({"subject": subject})
             continue
-        try:
-            latest = await registry.ask("GET", f"/subjects/{_quoted(subject)}/versions/latest")
-        except NotFound:
+        path = f"/subjects/{quoted(subject)}/versions/latest"
+        if (latest := await registry.call(Subjects.find, "GET", path)) is None:
             continue  # deleted since it was listed
-        level = await _level(registry, f"/config/{_quoted(subject)}")
-        rows.append({"subject": subject, "level": level, **_summary(latest)})
+        level = await registry.call(Subjects.level, subject)
+        rows.append({"subject": subject, "level": level, **summary(latest)})
     warnings: list[str] = []
     mode = await _mode(registry, None, warnings)
     return {"rows": rows, "default_level": default, **mode, "warnings": warnings, **pager}
@@ -92,21 +87,20 @@ async def describe(
     registry: Registry, subject: Subject, version: Version = None, against: Version = None
 ) -> Fields:
     """Describe a version, by default the latest, and how it differs from the one before it."""
-    path = f"/subjects/{_quoted(subject)}/versions"
-    versions = await registry.ask("GET", path, kind=list)
-    found = await registry.ask("GET", f"{path}/{version or 'latest'}")
+    found = await registry.call(Subjects.version, subject, version)
+    versions = await registry.call(Subjects.versions, subject)
     against = against or max((v for v in versions if v < found.get("version", 0)), default=None)
-    text, differences, warnings = await trio.to_thread.run_sync(_text, found), None, []
+    text, differences, warnings = await trio.to_thread.run_sync(readable_text, found), None, []
     if against is not None:
-        earlier = await registry.ask("GET", f"{path}/{against}")
-        old = _lines(await trio.to_thread.run_sync(_text, earlier), earlier)
+        earlier = await registry.call(Subjects.version, subject, against)
+        old = _lines(await trio.to_thread.run_sync(readable_text, earlier), earlier)
         new = _lines(text, found)
         if max(len(old), len(new)) > DIFF_LINES_MAX:
             warnings.append(f"Schemas of more than {DIFF_LINES_MAX} lines are not compared.")
         else:
             differences = await trio.to_thread.run_sync(unified_difference, old, new)
     return {
-        **_summary(found),
+        **summary(found),
         "versions": versions,
         "text": text,
         "references": found.get("references") or [],
@@ -114,8 +108,8 @@ async def describe(
         "rules": rule_rows(found),
         "against": against,
         "differences": differences,
-        "level": await _level(registry, f"/config/{_quoted(subject)}"),
-        "default_level": await _level(registry, "/config"),
+        "level": await registry.call(Subjects.level, subject),
+        "default_level": await registry.call(Subjects.level, None),
         **await _mode(registry, subject, warnings),
         "warnings": warnings,
     }
@@ -123,45 +117,31 @@ async def describe(
 
 async def topic_subjects(registry: Registry, topic: Topic) -> Fields:
     """Return the subjects of a topic's `key` and `value`, as far as they exist."""
-    found = {}
-    for part in PARTS:
-        with suppress(NotFound):
-            await registry.ask("GET", f"/subjects/{_quoted(f'{topic}-{part}')}/versions", kind=list)
-            found[part] = f"{topic}-{part}"
-    return found
+    names = {part: f"{topic}-{part}" for part in PARTS}
+    return {p: name for p, name in names.items() if await registry.call(Subjects.versions, name)}
 
 
 async def check(registry: Registry, subject: Subject, draft: Draft) -> Fields:
-    """Check a schema against the subject's compatibility level, and change nothing."""
-    path = f"/compatibility/subjects/{_quoted(subject)}/versions?verbose=true"
-    found = await registry.ask("POST", path, draft)
-    return {"is_compatible": found.get("is_compatible"), "messages": found.get("messages") or []}
+    """Find out whether a schema is compatible, incompatible or invalid, and change nothing."""
+    return (await registry.call(Subjects.check, subject, draft))._asdict()
 
 
 async def register(registry: Registry, subject: Subject, draft: Draft) -> Fields:
     """Register a schema. If the subject has it already, the registry adds no version."""
-    path, before = f"/subjects/{_quoted(subject)}", []
-    with suppress(NotFound):
-        before = await registry.ask("GET", f"{path}/versions", kind=list)
-    found = await registry.ask("POST", f"{path}/versions", draft)
-    # Older registries respond with the id alone.
-    version = found.get("version") or (await registry.ask("POST", path, draft)).get("version")
-    is_new = version not in before
-    latest = version if is_new else max(before)
-    return {"id": found.get("id"), "version": version, "is_new": is_new, "latest": latest}
+    before = await registry.call(Subjects.versions, subject)
+    found = await registry.call(Subjects.register, subject, draft)
+    is_new = found["version"] not in before
+    latest = found["version"] if is_new else max(before)
+    return {"id": found["id"], "version": found["version"], "is_new": is_new, "latest": latest}
 
 
 async def set_level(
     registry: Registry,
     subject: Subject,
-    level: Annotated[str, About("a compatibility level")],
+    level: Annotated[str | None, About("a compatibility level, or none for the default")] = None,
 ) -> None:
-    """Set the compatibility level of a subject."""
-    await registry.ask("PUT", f"/config/{_quoted(subject)}", {"compatibility": level})
-
-
-async def _level(registry: Registry, path: str) -> object:
-    return await _setting(registry, path, "compatibilityLevel")
+    """Set or remove the compatibility level of a subject."""
+    await registry.call(Subjects.set_level, subject, level)
 
 
 async def _mode(registry: Registry, subject: str | None, warnings: list[str]) -> Fields:
@@ -169,9 +149,9 @@ async def _mode(registry: Registry, subject: str | None, warnings: list[str]) ->
     context = _CONTEXT.match(subject or "")
     path = f"/mode/{quote(context[0], errors='replace')}" if context else "/mode"
     try:
-        own = subject and await _setting(registry, f"/mode/{_quoted(subject)}", "mode")
-        inherited = await _setting(registry, f"{path}?defaultToGlobal=true", "mode")
-        outermost = await _setting(registry, f"/mode/{quote(_GLOBAL_CONTEXT)}", "mode")
+        own = subject and await _mode_at(registry, f"/mode/{quoted(subject)}")
+        inherited = await _mode_at(registry, f"{path}?defaultToGlobal=true")
+        outermost = await _mode_at(registry, f"/mode/{quote(_GLOBAL_CONTEXT)}")
     except ControlError as error:  # a login may be allowed to read schemas, but not modes
         warnings.append(f"Cannot show the mode. {error}")
         return {"mode": None, "has_own_mode": False}
@@ -179,46 +159,9 @@ async def _mode(registry: Registry, subject: str | None, warnings: list[str]) ->
     return {"mode": mode, "has_own_mode": own is not None and own == mode}
 
 
-async def _setting(registry: Registry, path: str, name: str) -> object:
-    """Return a field of the config or mode at this path, or None if it has none of its own."""
-    try:
-        return (await registry.ask("GET", path)).get(name)
-    except NotFound:
-        return None
-
-
-def _quoted(subject: str) -> str:
-    if not subject:  # /config/ would be the level of all subjects
-        raise InvalidArgument("Enter a subject.")
-    if _NOT_A_SUBJECT.fullmatch(subject):
-        raise InvalidArgument(f"{subject!r} is a context or a relative path, not a subject.")
-    return quote(subject, safe="", errors="replace")
-
-
-def _summary(found: Fields) -> Fields:
-    kind = found.get("schemaType") or "AVRO"
-    return {"version": found.get("version"), "id": found.get("id"), "type": kind}
-
-
-def _text(found: Fields) -> str:
-    """Return the schema, indented if it is JSON: registries store that on one line."""
-    text = str(found.get("schema", ""))
-    numbers: list[str] = []
-
-    def set_aside(digits: str) -> float:
-        """Replace a number with its index: a float would round it, also in a new version."""
-        numbers.append(digits)
-        return float(len(numbers) - 1)
-
-    encoder, indented = json.JSONEncoder(indent=2, ensure_ascii=False), io.StringIO()
-    try:
-        for piece in encoder.iterencode(json.loads(text, parse_float=set_aside)):
-            indented.write(piece)
-            if indented.tell() > INDENTED_LENGTH_MAX:
-                return text
-    except ValueError, RecursionError:
-        return text
-    return _STRING_OR_FLOAT.sub(lambda m: numbers[int(m[1])] if m[1] else m[0], indented.getvalue())
+async def _mode_at(registry: Registry, path: str) -> Any:
+    """Return the mode at this path, or None if it has none of its own."""
+    return (await registry.call(Subjects.find, "GET", path) or {}).get("mode")
 
 
 def _lines(text: str, found: Fields) -> list[str]:

@@ -58,10 +58,11 @@ def test_a_version_is_compared_with_the_one_before_it_or_a_chosen_one(call):
 
 
 def test_a_check_gives_the_verdict_and_registers_nothing(call):
-    assert call("schemas.check", subject=SUBJECT, draft=draft(OPTIONAL))["is_compatible"]
+    assert call("schemas.check", subject=SUBJECT, draft=draft(OPTIONAL))["result"] == "compatible"
+    assert call("schemas.check", subject=SUBJECT, draft={"schema": "{"})["result"] == "invalid"
     verdict = call("schemas.check", subject=SUBJECT, draft=draft(REQUIRED))
-    assert verdict["is_compatible"] is False
-    assert "total" in str(verdict["messages"])
+    assert verdict["result"] == "incompatible"
+    assert "total" in str(verdict["reasons"])
     refusal = call("schemas.register", 409, subject=SUBJECT, draft=draft(REQUIRED))
     assert "total" in refusal["message"]
     assert call("schemas", search="Ë")["rows"][0]["version"] == 3

@@ -3,12 +3,14 @@
 import { call } from "./api.js";
 import { h, show } from "./dom.js";
 import { count, json, visible } from "./format.js";
-import { dialog, done, filters, input, lines, search, select, valuesOf } from "./forms.js";
+import { dialog, done, filters, input, lines, numberInput, search, select, valuesOf } from "./forms.js";
 import { here, href, numeric } from "./route.js";
 import { badge, button, empty, facts, heading, link, live, numberColumn, pager, problem, table, writeButton, writeHint } from "./widgets.js";
 
 const TYPES = ["AVRO", "PROTOBUF", "JSON"];
 const LEVELS = ["BACKWARD", "FORWARD", "FULL"].flatMap((each) => [each, `${each}_TRANSITIVE`]).concat("NONE");
+const LATEST = -1; // as a version
+const VERDICTS = { compatible: "Compatible.", incompatible: "Not compatible.", invalid: "The schema is invalid." };
 const TONES = { "+": "added", "-": "removed", "@": "muted" };
 const REFERENCES = [
   ["Name", (each) => each.name, "mono wrap"],
@@ -79,7 +81,7 @@ export function schemasPage({ signal, query }) {
 
 export function schemaPage({ signal, query: { subject = "", version, against } }) {
   let shown = {};
-  const configure = writeButton("Set compatibility", () => setLevel(subject, shown.level ?? shown.default_level), { hidden: true });
+  const configure = writeButton("Set compatibility", () => setLevel(subject, shown), { hidden: true });
   const add = writeButton("New version", () => register(subject, shown), { class: "primary", hidden: true });
   async function load() {
     shown = await call("schemas.describe", { subject, version: numeric(version), against: numeric(against) });
@@ -117,18 +119,45 @@ function describe(found) {
   ];
 }
 
+/** Return the rows in which references are edited, and a function that reads them from the form's values. */
+function referenceFields(references) {
+  const rows = h("div", { class: "references" });
+  let added = 0;
+  function add({ name, subject, version }) {
+    const id = added++;
+    function remove() {
+      rows.dispatchEvent(new Event("input", { bubbles: true })); // a verdict no longer holds
+      row.remove();
+      adder.focus();
+    }
+    const row = h("div", { "data-id": id },
+      input("Reference", `name${id}`, { value: name, placeholder: "Type, import or $ref", required: true }),
+      input("Its subject", `subject${id}`, { value: subject, required: true }),
+      numberInput("Its version", `version${id}`, { value: version, min: 1, placeholder: "latest" }),
+      button("Remove", remove, { "aria-label": "Remove reference" }));
+    rows.append(row);
+    return row;
+  }
+  const adder = button("Add reference", () => add({}).querySelector("input").focus());
+  references.forEach(add);
+  const read = (values) => [...rows.children].map(({ dataset: { id } }) =>
+    ({ name: values[`name${id}`], subject: values[`subject${id}`], version: values[`version${id}`] ?? LATEST }));
+  return { rows, adder, read };
+}
+
 function register(subject, { type, text = "", references = [] } = {}) {
   const verdict = h("div", { role: "status" });
   const schema = lines("Schema", "schema", { rows: 10, required: true });
   schema.querySelector("textarea").value = text;
-  const request = ({ subject, schema, schemaType }) => ({ subject, draft: { schema, schemaType, references } });
+  const { rows, adder, read } = referenceFields(references);
+  const request = ({ subject, schema, schemaType, ...others }) => ({ subject, draft: { schema, schemaType, references: read(others) } });
   async function check({ target: { form } }) {
     if (!form.reportValidity()) return;
     const result = h("div"); // new input removes it, even before the response
     show(verdict, result);
     try {
-      const { is_compatible, messages } = await call("schemas.check", request(valuesOf(form)));
-      show(result, is_compatible ? problem("Compatible.", "good") : problem(["Not compatible.", messages.map((each) => h("div", {}, each))]));
+      const { result: name, reasons } = await call("schemas.check", request(valuesOf(form)));
+      show(result, problem([VERDICTS[name], reasons.map((each) => h("div", {}, each))], name === "compatible" ? "good" : "bad"));
     } catch (error) {
       show(result, problem(error.message));
     }
@@ -138,7 +167,8 @@ function register(subject, { type, text = "", references = [] } = {}) {
       input("Subject", "subject", { value: subject, placeholder: "orders-value", required: true }),
       select("Type", "schemaType", TYPES, type)),
     schema,
-    button("Check compatibility", check),
+    rows,
+    h("div", { class: "columns" }, adder, button("Check compatibility", check)),
     verdict,
   ];
   async function action(values) {
@@ -150,10 +180,12 @@ function register(subject, { type, text = "", references = [] } = {}) {
   form.addEventListener("input", () => show(verdict));
 }
 
-function setLevel(subject, current) {
+function setLevel(subject, { level: own, default_level }) {
+  const standard = `The default (${default_level})`;
   async function action({ level }) {
-    await call("schemas.level", { subject, level });
-    done(`Set the compatibility of ${subject} to ${level}.`);
+    const isDefault = level === standard;
+    await call("schemas.level", { subject, level: isDefault ? null : level });
+    done(`Set the compatibility of ${subject} to ${isDefault ? "the default" : level}.`);
   }
-  dialog("Set compatibility", select("Level", "level", LEVELS, current), { verb: "Save", action });
+  dialog("Set compatibility", select("Level", "level", [standard, ...LEVELS], own ?? standard), { verb: "Save", action });
 }
