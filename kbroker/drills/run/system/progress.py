@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from contextlib import suppress
+from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -57,6 +58,33 @@ class ResultCount(NamedTuple):
     is_complete: bool = False
 
 
+@dataclass(slots=True, kw_only=True)
+class _Wait:
+    """The limits, timers and outcome of one wait, such as for a start or for a round's results."""
+
+    count_results: Callable[[], ResultCount] = ResultCount
+    stuck_s: float = 0.0
+    deadline_s: float = float("inf")
+    cut_s: float = float("inf")
+    results: ResultCount = field(default_factory=ResultCount)
+    counted_version: object = None
+    quiet_s: float = 0.0
+    stalled_s: float = 0.0
+    exits_before: int = 0  # as of the last progress
+    end: End | None = None
+    is_cut: bool = False
+
+
+@dataclass(slots=True)
+class _Input:
+    """When the latest input was written, and when its results and commits came."""
+
+    fed_s: float
+    result_times: list[float] = field(default_factory=list)
+    # Only of the services that have committed all input.
+    committed_s: dict[str, float] = field(default_factory=dict)
+
+
 class Progress:
     """Does all waiting for the service, and gives up when the service is stuck.
 
@@ -80,28 +108,34 @@ class Progress:
         self._sandbox, self._watch, self._readings = sandbox, watch, readings
         self._ledger, self._feeder, self._count_exits = ledger, feeder, count_exits
         self._is_baseline_run = is_baseline_run
-        # `begin` sets these anew.
-        self.end: End | None = None  # once it is set, no wait takes any time
-        self.is_cut = False  # the end is due to `cut_s`
-        self.stuck_s = 0.0
-        self._count_results: Callable[[], ResultCount] = ResultCount
-        self._results = ResultCount()
-        self._counted_version: object = None
-        self._deadline = self._cut_s = float("inf")
-        # Times of trio.current_time().
-        self._looked_s = self._fed_s = trio.current_time()
-        self._result_times: list[float] = []
-        self._committed_s: dict[str, float] = {}  # of the services that have committed all input
+        self._wait, self._input = _Wait(), _Input(trio.current_time())
+        self._looked_s = trio.current_time()
         self._removed_s = float("-inf")  # the last attempt on disconnected members
         self._share_polls: Counter[str] = Counter()  # by member, during the present silence
         self._lines_s = float("-inf")  # the last look that asked for --results
-        self._quiet_s = self._stalled_s = 0.0
         self._look_s = self._compared_s = 0.0  # how long the last look took, and its comparing
         self._signs: object = None  # any change in them ends a silence
-        self._exits_before = 0  # as of the last progress
         self._highest: dict[object, int] = {}  # of the commits
         self._news = trio.Event()  # is set and replaced at each event that can end a wait
         self._news_at_look = self._news
+
+    @property
+    def end(self) -> End | None:
+        """The outcome of the present wait. Once it is set, nothing waits any longer."""
+        return self._wait.end
+
+    @end.setter
+    def end(self, end: End | None) -> None:
+        self._wait.end = end
+
+    @property
+    def is_cut(self) -> bool:
+        """True if the end is due to the `cut_s` of `begin`."""
+        return self._wait.is_cut
+
+    @property
+    def stuck_s(self) -> float:
+        return self._wait.stuck_s
 
     def feed(self, event: Event) -> None:
         """Wake the waiting tasks, unless the event is routine, such as an idle service's fetch."""
@@ -144,10 +178,10 @@ class Progress:
         After the time `cut_s`, the round ends as soon as the service shows progress. A service that
         shows none is watched further, since it may be stuck.
         """
-        self._count_results, self._results = count_results, ResultCount()
-        self._counted_version = None
-        self.stuck_s, self.end, self.is_cut = stuck_s, None, False
-        self._deadline, self._cut_s = trio.current_time() + (timeout_s or float("inf")), cut_s
+        deadline_s = trio.current_time() + (timeout_s or float("inf"))
+        self._wait = _Wait(
+            count_results=count_results, stuck_s=stuck_s, deadline_s=deadline_s, cut_s=cut_s
+        )
         self.renew()
 
     def resume(self) -> None:
@@ -158,12 +192,11 @@ class Progress:
         """Reset the silence and stall timers, since the service's situation has changed."""
         self._watch.note_change()
         if self.end is None:
-            self._quiet_s = self._stalled_s = 0.0
-            self._exits_before = self._count_exits()
+            self._wait.quiet_s = self._wait.stalled_s = 0.0
+            self._wait.exits_before = self._count_exits()
 
     def note_input(self) -> None:
-        self._fed_s = trio.current_time()
-        self._result_times, self._committed_s = [], {}
+        self._input = _Input(trio.current_time())
         self.renew()
 
     async def wait(
@@ -222,49 +255,50 @@ class Progress:
         await self._expire_abandoned_locks()
         began_s, self._news_at_look = trio.current_time(), self._news
         # With all results there, --results can only show duplicates, which the stop reads too.
-        pause_s = min(self._quiet_s, COMPLETE_LINES_S) if self._results.is_complete else 0.0
+        is_complete = self._wait.results.is_complete
+        pause_s = min(self._wait.quiet_s, COMPLETE_LINES_S) if is_complete else 0.0
         if lines := lines and began_s >= self._lines_s + pause_s:
             self._lines_s = began_s
         is_seen = await self._watch.look(lines=lines)
-        now_s = trio.current_time()
+        now_s, wait = trio.current_time(), self._wait
         step_s = min(began_s - self._looked_s, STEP_S_MAX) + min(now_s - began_s, STEP_S_MAX)
-        self._quiet_s += step_s
+        wait.quiet_s += step_s
         # The baseline run has shown that it can start, and a start suffers most on a busy machine.
         is_starting = not self._is_baseline_run and any(
             e.inputs and not e.offsets.positions for e in readings
         )
-        self._stalled_s += step_s / STARTING_FACTOR if is_starting else step_s
+        wait.stalled_s += step_s / STARTING_FACTOR if is_starting else step_s
         version = (self._ledger.version, feeder.acknowledged, feeder.is_idle)
-        if version != self._counted_version:
-            self._counted_version = version
+        if version != wait.counted_version:
+            wait.counted_version = version
             self._note_results(now_s)
         self._note_commits()
         activity, exit_count = sum(each.activity for each in readings), self._count_exits()
         signs = (version, activity, readings.committed, exit_count)
         if signs != self._signs or not is_seen:
-            self._signs, self._quiet_s = signs, 0.0
+            self._signs, wait.quiet_s = signs, 0.0
             self._share_polls.clear()
         is_fed = is_seen and feeder.is_idle
-        self._committed_s = {
-            name: self._committed_s.get(name, now_s)
+        self._input.committed_s = {
+            name: self._input.committed_s.get(name, now_s)
             for name, each in readings.by_service.items()
             if is_fed and each.has_committed(each.input_ends)
         }
         self.state = State(
-            quiet_s=self._quiet_s,
-            stalled_s=self._stalled_s,
-            has_results=self._results.score > 0,
-            is_complete=self._results.is_complete and feeder.is_idle,
+            quiet_s=wait.quiet_s,
+            stalled_s=wait.stalled_s,
+            has_results=wait.results.score > 0,
+            is_complete=wait.results.is_complete and feeder.is_idle,
             is_fetched=is_fed and readings.is_fetched,
             is_committed=is_fed and readings.has_caught_up,
             is_drained=is_fed and readings.is_drained,
             is_rebalancing=readings.is_rebalancing,
-            exits=exit_count - self._exits_before,
+            exits=exit_count - wait.exits_before,
         )
-        if now_s >= self._cut_s and not (self.end or self._stalled_s or self.state.is_complete):
-            self.end, self.is_cut = "timeout", True
-        if now_s >= self._deadline:
-            self.end = self.end or "timeout"
+        if now_s >= wait.cut_s and not (wait.end or wait.stalled_s or self.state.is_complete):
+            wait.end, wait.is_cut = "timeout", True
+        if now_s >= wait.deadline_s:
+            wait.end = wait.end or "timeout"
         self._looked_s = trio.current_time()
         self._look_s, self._compared_s = self._looked_s - began_s, self._looked_s - now_s
         return self.state
@@ -274,16 +308,16 @@ class Progress:
 
         Only the commits of `services` count, or by default those of all services.
         """
-        times = self._result_times or [self._fed_s]
+        times = self._input.result_times or [self._input.fed_s]
         readings = self._readings.by_service
         names = [each for each in services or readings if readings[each].inputs]
-        commits = [self._committed_s.get(each, float("inf")) for each in names]
+        commits = [self._input.committed_s.get(each, float("inf")) for each in names]
         has_commit = max(commits, default=float("inf")) < float("inf")
         return Pace(
-            work_s=times[-1] - self._fed_s,
+            work_s=times[-1] - self._input.fed_s,
             busy_s=times[-1] - times[0],
             gap_s=max((later - earlier for earlier, later in pairwise(times)), default=0.0),
-            commit_s=max(commits) - self._fed_s if has_commit else None,
+            commit_s=max(commits) - self._input.fed_s if has_commit else None,
         )
 
     async def _remove_disconnected(self) -> None:
@@ -293,7 +327,7 @@ class Progress:
         thread that has failed. It goes on only when the old member's session has expired.
         """
         sandbox, readings = self._sandbox, self._readings
-        silence_s = min(self._quiet_s, trio.current_time() - self._removed_s)
+        silence_s = min(self._wait.quiet_s, trio.current_time() - self._removed_s)
         groups_seen = (group for each in readings for group in each.groups.all)
         has_successor = readings.is_rebalancing or any(e.members[1:] for e in groups_seen)
         if silence_s < DISCONNECTED_S or not has_successor:
@@ -313,7 +347,7 @@ class Progress:
         their locks have expired.
         """
         sandbox, polls = self._sandbox, self._share_polls
-        if self._is_baseline_run or not self._share_polls or self._quiet_s < ABANDONED_S:
+        if self._is_baseline_run or not self._share_polls or self._wait.quiet_s < ABANDONED_S:
             return
         if not (groups := [name for e in self._readings for name in e.idle_share_groups(polls)]):
             return
@@ -329,14 +363,14 @@ class Progress:
         # Comparing blocks the broker's event loop, so leave that at least as much time again.
         least_s = min(max(least_s, LOOK_S_MIN, self._look_s), LOOK_S_MAX)
         await trio.sleep(max(least_s, self._compared_s))
-        with trio.move_on_at(began_s + min(self._quiet_s / 4, LOOK_S_MAX)):
+        with trio.move_on_at(began_s + min(self._wait.quiet_s / 4, LOOK_S_MAX)):
             await self._news_at_look.wait()
 
     def _note_results(self, now_s: float) -> None:
-        before, self._results = self._results, self._count_results()
-        self._results = self._results._replace(score=max(self._results.score, before.score))
-        if self._results.score > before.score:
-            self._result_times.append(now_s)
+        before, found = self._wait.results, self._wait.count_results()
+        self._wait.results = found._replace(score=max(found.score, before.score))
+        if found.score > before.score:
+            self._input.result_times.append(now_s)
             self._note_progress()
 
     def _note_commits(self) -> None:
@@ -354,8 +388,8 @@ class Progress:
                 self._note_progress()
 
     def _note_progress(self) -> None:
-        self.longest_wait_s = max(self.longest_wait_s, self._stalled_s)
-        self._stalled_s, self._exits_before = 0.0, self._count_exits()
+        self.longest_wait_s = max(self.longest_wait_s, self._wait.stalled_s)
+        self._wait.stalled_s, self._wait.exits_before = 0.0, self._count_exits()
 
 
 def _is_routine(event: Event) -> bool:

@@ -6,6 +6,7 @@ import pytest
 
 from kbroker.drills.run.context import load
 from kbroker.drills.run.context.load import PADDING_HEADER, RoundLoad
+from kbroker.drills.run.system.progress import ResultCount
 from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import visible
 from kbroker.harness.control.batches import Batch
@@ -94,7 +95,7 @@ async def test_each_record_at_the_end_of_a_trickle_must_be_acknowledged(autojump
 async def test_a_gap_of_a_trickle_does_not_count_as_a_stall_of_the_service(autojump_clock):
     made = Round("idle+trickle:gap=47s")
     progress = made.live.progress
-    progress.stuck_s = 60
+    progress.begin(ResultCount, 60, None)
     await progress.wait(lambda state: state.stalled_s > 5)
     await made.load.wait_gap()
     assert (await progress.look()).stalled_s < 5

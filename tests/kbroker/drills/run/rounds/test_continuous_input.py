@@ -13,6 +13,7 @@ from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.run.rounds import continuous_input
 from kbroker.drills.run.rounds.continuous_input import AHEAD_COPIES, STREAM_S, streamed
 from kbroker.drills.run.system.feeding import TopicFeeder
+from kbroker.drills.run.system.progress import ResultCount
 from kbroker.drills.seed.inputs import Portions
 from tests.kbroker.drills.readers import FIRST, group
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted
@@ -32,7 +33,7 @@ async def times_of_input(service, name="busy+sigkill", fault_s=0):
 
     live, times, real = service.live, [], service.live.feeder.write
     live.feeder.write, pages = write, [live.open_page()]
-    live.progress.stuck_s = 60
+    live.progress.begin(ResultCount, 60, None)
     load = RoundLoad(live, scenario(name), pages)
     feed = RoundFeed(live, pages[0], Portions([], pages[0].copy.inputs, [], []), load)
     async with streamed(RoundContext(live, scenario(name), feed), pages):
