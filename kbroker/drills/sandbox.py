@@ -77,6 +77,24 @@ class Sandbox:
             await self.catch_up()
 
 
+def broker_settings(options: Options, defaults: Mapping[str, str], name: str) -> dict[str, str]:
+    """Return the settings of the brokers in the drill `name`. The user's override `defaults`."""
+    keys = {**defaults, **options.settings, CHECK_KEY: "true", DRILL_KEY: name}
+    keys = {key: value for key, value in keys.items() if key not in DIRECTORY_KEYS}
+    # In strict mode, each of these partitions has faults of its own.
+    if options.is_service and STRICT_KEY not in keys:
+        keys = dict.fromkeys(_INTERNAL_PARTITIONS, str(options.nodes or 1)) | keys
+    if listeners := _listeners(options):
+        keys[LISTENER_COPIES] = ",".join(listeners.values())
+    return keys
+
+
+def _listeners(options: Options) -> dict[str, str]:
+    """Map each service's name to its listener. These are numbered, as their names ignore case."""
+    numbered = enumerate(options.named_services, 1)
+    return {each.name: f"{SERVICE_LISTENER}{number}" for number, each in numbered}
+
+
 @asynccontextmanager
 async def open_sandbox(
     options: Options,
@@ -88,19 +106,10 @@ async def open_sandbox(
 ) -> AsyncIterator[Sandbox]:
     """Run a fresh broker or cluster during the block. Raises UserError.
 
-    `seed` replaces the user's initial topics and records. The user's broker settings override
-    `defaults`. `name` tells the brokers which drill's faults to inject by themselves.
+    `seed` replaces the user's initial topics and records. `defaults` are broker settings. `name`
+    tells the brokers which drill's faults to inject by themselves.
     """
-    keys = {**(defaults or {}), **options.settings, CHECK_KEY: "true", DRILL_KEY: name}
-    keys = {key: value for key, value in keys.items() if key not in DIRECTORY_KEYS}
-    # In strict mode, each of these partitions has faults of its own.
-    if options.is_service and STRICT_KEY not in keys:
-        keys = dict.fromkeys(_INTERNAL_PARTITIONS, str(options.nodes or 1)) | keys
-    # Numbered, because the names of listeners ignore case.
-    numbered = enumerate(options.named_services, 1)
-    listeners = {each.name: f"{SERVICE_LISTENER}{number}" for number, each in numbered}
-    if listeners:
-        keys[LISTENER_COPIES] = ",".join(listeners.values())
+    keys, listeners = broker_settings(options, defaults or {}, name), _listeners(options)
     seed = options.seed if seed is None else seed
     variables = client_environment(keys)
     try:

@@ -6,7 +6,7 @@ import trio
 from kbroker.common.failures import report_failure
 from kbroker.common.inputs import UserError
 from kbroker.drills.options import Options
-from kbroker.drills.sandbox import open_sandbox
+from kbroker.drills.sandbox import broker_settings, open_sandbox
 from kbroker.drills.suite.plans import find_drill
 from kbroker.testing import launcher, process
 from tests.kbroker.testing.views import registration_timeout
@@ -31,6 +31,17 @@ async def test_the_offsets_topic_has_one_partition_unless_the_drill_or_the_optio
     ):
         await cluster.coordinator("billing")
         assert len((await cluster.topic("__consumer_offsets")).partitions) == count
+
+
+def test_the_users_settings_override_a_drills_but_neither_the_checker_nor_the_directory():
+    settings = {"a": "user", "kbroker.check": "false", "log.dirs": "/data"}
+    options = Options(command=["true"], settings=settings)
+    assert broker_settings(options, {"a": "drill", "b": "drill"}, "eviction") == {
+        "a": "user",
+        "b": "drill",
+        "kbroker.check": "true",
+        "kbroker.drill": "eviction",
+    }
 
 
 @pytest.mark.slow
