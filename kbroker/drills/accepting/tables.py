@@ -46,7 +46,9 @@ def read_accepted(
         if REASON in reason:
             raise InvalidArgument(f'Replace "{REASON}" with your reason, such as a ticket.')
         if harm not in HARMS:
-            raise unknown("harm", harm, HARMS)
+            choices = f" Use one of: {', '.join(OWN_HARMS)}, or a rule of the checker."
+            hint = suggestion(harm, HARMS) or choices
+            raise InvalidArgument(f"Unknown harm {harm[:200]!r}.{hint}")
         service = _text(table, "service") if "service" in table else ""
         if service and not services:
             raise InvalidArgument("The key service needs [services]. Leave it out.")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from kbroker.common.text import suggestion
 from kbroker.drills.catalogue import (
     BASELINE,
     NAMED,
@@ -23,7 +24,7 @@ from kbroker.drills.faults.names import (
 )
 from kbroker.drills.faults.scenarios import Scenario, why_illegal
 from kbroker.drills.wording import BASELINE_IS_NEEDED
-from kbroker.harness.control.errors import InvalidArgument, unknown
+from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 
 from .targets import at_each_aim, variants, why_no_aim
@@ -255,8 +256,10 @@ def scenario_named(
     if rest in NAMED or name == BASELINE.name:
         return None
     if (scenario := parse_scenario(name, links)) is None:
-        reason = why_misspelled(name, links)
-        raise InvalidArgument(reason) if reason else unknown("drill", rest, NAMED)
+        choices = f" Name {BASELINE.name}, a scenario, or a drill that --service --list shows."
+        hint = suggestion(rest, [BASELINE.name, *NAMED]) or choices
+        reason = why_misspelled(name, links) or f"Unknown drill {rest[:200]!r}.{hint}"
+        raise InvalidArgument(reason)
     if reason := why_illegal(scenario):
         raise InvalidArgument(f"The parts of the scenario {name} do not go together: {reason}.")
     return scenario

@@ -64,7 +64,7 @@ class SuiteDrill:
 def find_drill(name: str) -> SuiteDrill:
     """Return the drill with this name, or the baseline run. Raises InvalidArgument."""
     if name != BASELINE.name and name not in DRILLS:
-        raise unknown("drill", name, DRILLS)
+        raise unknown("drill", name, [BASELINE.name, *DRILLS])
     return DRILLS.get(name, BASELINE)
 
 

@@ -146,6 +146,8 @@ def test_a_single_broker_listens_on_the_port_and_jobs_are_not_repeated(options_o
     [
         ("--", "No command was given"),
         ("--only evicton true", "Did you mean eviction"),
+        ("--only calm true", "Unknown drill 'calm'. Use one of: baseline, lost-response"),
+        pytest.param("--service --list --only calm", "Name baseline, a", marks=OF_A_SERVICE),
         ("--skip baseline true", "The baseline run cannot be skipped"),
         ("--list --skip baseline", "The baseline run cannot be skipped"),
         ("--ordered true", "Add --service"),

@@ -206,6 +206,7 @@ def test_a_scenario_may_name_a_link_of_the_command_line(read):
         (f'{ENTRY}id = "acks-1"\nalso = ["acks0"]', "Did you mean acks-0?"),
         (f'{ENTRY}frequency = "often"', "frequency must count failed reruns"),
         (ENTRY.replace("lost", "loss"), "Unknown harm 'loss'. Did you mean lost?"),
+        (ENTRY.replace("lost", "repeated"), "Use one of: lost, wrong, duplicated, reordered"),
         (ENTRY.replace("lost", "command-failed"), "Unknown harm 'command-failed'"),
         (ENTRY.replace("scenarios", "scenario"), "Unknown key 'scenario'. Did you mean scenarios?"),
         (ENTRY.replace('"db.2+reset"', ""), "scenarios must be a list of texts that is not empty"),
