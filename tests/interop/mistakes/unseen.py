@@ -23,7 +23,7 @@ UNSEEN = [
         output="topic",
     ),
     # Cause: the application's own read-ahead buffer is not emptied when partitions are revoked.
-    # Harm: repeated. After a rebalance with a filled buffer, up to 500 orders are handled both from
+    # Harm: duplicated. After a rebalance with a filled buffer, up to 500 orders are handled both from
     # the buffer and by the partition's new owner, and late commits move the group's offsets back.
     Mistake(
         id="revoked-records-still-handled",
@@ -33,7 +33,7 @@ UNSEEN = [
         evidence="5 of 10",
     ),
     # Cause: assign() takes all partitions without joining the group that the consumer commits for.
-    # Harm: repeated. Each further instance handles every order too, and overwrites the commits.
+    # Harm: duplicated. Each further instance handles every order too, and overwrites the commits.
     Mistake(
         id="assign-instead-of-subscribe",
         family="kafka-python",
@@ -74,7 +74,7 @@ UNSEEN = [
     ),
     # Cause: at SIGTERM the process exits without closing its consumer, so there is neither a last
     # commit nor a LeaveGroup.
-    # Harm: repeated, and stuck for a while. Each orderly restart handles the orders since the last
+    # Harm: duplicated, and stuck for a while. Each orderly restart handles the orders since the last
     # periodic commit again, and the partitions wait until the old member's session has expired.
     Mistake(
         id="consumer-not-closed",

@@ -106,7 +106,7 @@ WORDS = {
     "format": "--data {log_dir}-{n}",
     "scripts": "{log_dir}-{n}",
     "run": "-- sh {seven}",
-    "drill": "--only calm -- true",
+    "drill": "--only baseline -- true",
 }
 # These need --control, and each builds on those before it. {rule} is the last rule added.
 CONTROL_WORDS = {
