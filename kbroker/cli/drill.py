@@ -44,7 +44,14 @@ from kbroker.system.tuning import tuned_for_throughput
 
 from .drill_file import SingleValue, with_file
 from .drill_screen import Screen, columns_of
-from .run import CHECK_FAILED_STATUS, add_run_options, broker_keys, command_words, ending_signals
+from .run import (
+    CHECK_FAILED_STATUS,
+    FREE_PORT,
+    add_run_options,
+    broker_keys,
+    command_words,
+    ending_signals,
+)
 from .shared.hosting.hosted import Hosted
 from .shared.options.arguments import any_seconds, at_least
 from .shared.options.http_options import DEFAULT_PORTS, listen_address
@@ -101,7 +108,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("a service")
     for each in (e for e in DECLARED.values() if e.is_for_service):
         group.add_argument(each.flag, help=each.help, **_parsing(each))
-    add_run_options(parser)
+    add_run_options(parser, registry_port=FREE_PORT)  # since each job has a registry of its own
 
 
 def _parsing(option: Option) -> dict[str, Any]:

@@ -33,6 +33,7 @@ from kbroker.system.tuning import end_start
 from .shared.hosting.companions import Companions, add_companion_options
 from .shared.options.arguments import at_least, parse_settings
 from .shared.options.configuration import add_configuration, file_keys
+from .shared.options.http_options import DEFAULT_PORTS
 from .shared.options.listening import add_listening, chosen_address, cluster_ports, move_listener
 from .shared.options.local import (
     add_broker_options,
@@ -79,7 +80,7 @@ examples:
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.epilog = _EPILOG
     parser.usage = "kbroker run [OPTION]... -- COMMAND [ARGUMENT]..."
-    add_run_options(parser)
+    add_run_options(parser, DEFAULT_PORTS["registry"])
     parser.add_argument(
         "--keep-dir",
         metavar="DIR",
@@ -89,7 +90,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_log_level(parser, "WARN")
 
 
-def add_run_options(parser: argparse.ArgumentParser) -> None:
+def add_run_options(parser: argparse.ArgumentParser, registry_port: int) -> None:
     parser.add_argument(
         "--nodes",
         type=at_least(1),
@@ -99,7 +100,7 @@ def add_run_options(parser: argparse.ArgumentParser) -> None:
     add_listening(parser, FREE_PORT)
     add_configuration(parser)
     add_secure(parser, "a temporary directory")
-    add_companion_options(parser)
+    add_companion_options(parser, registry_port)
     add_broker_options(parser)
     parser.add_argument(
         "command", nargs=argparse.REMAINDER, help="the command to run, with its arguments"

@@ -157,6 +157,19 @@ def test_the_templates_of_a_single_service_are_in_its_directory_too():
     assert list(given.templates) == list(called.templates) == ["orders/app.json"]
 
 
+@pytest.mark.parametrize(
+    ("line", "fixed"),
+    [
+        ("registry = true", []),
+        ("registry = true\njobs = 2", []),
+        ("console = true", []),
+        ("registry = 8081", ["--registry"]),
+    ],
+)
+def test_an_http_service_has_a_fixed_port_only_if_the_user_names_one(line, fixed):
+    assert options_of(with_file, f"{line}\n{FILE}").fixed_ports == fixed
+
+
 SIGNAL = 'signal-command = "docker compose kill -s {signal}"\n'
 ACCEPT = '[[accept]]\nreason = "r"\nharm = "lost"\nscenarios = "commit+sigkill"\n'
 MISTAKES = [

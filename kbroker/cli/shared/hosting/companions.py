@@ -35,7 +35,9 @@ class Serving(Protocol):
     async def wait_loaded(self) -> None: ...
 
 
-def add_companion_options(parser: argparse.ArgumentParser) -> None:
+def add_companion_options(
+    parser: argparse.ArgumentParser, registry_port: int = DEFAULT_PORTS["registry"]
+) -> None:
     parser.add_argument(
         "--control",
         metavar="[HOST:]PORT",
@@ -52,7 +54,7 @@ def add_companion_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--registry",
         nargs="?",
-        const=str(DEFAULT_PORTS["registry"]),
+        const=str(registry_port),
         metavar="[HOST:]PORT",
         help="serve a schema registry at this address (default: port %(const)s); port 0 picks a "
         "free port",

@@ -45,7 +45,7 @@ def remedies(options: Options, usage: Usage) -> list[str]:
 
 def _of_whole(options: Options) -> Iterator[str]:
     for each in options.fixed_ports:
-        yield f"leave out the fixed port of {each}"
+        yield f"replace the fixed port of {each} with 0, which picks a free one"
     # Only a single service has its --results here.
     scripts = {
         "--setup": options.setup,
