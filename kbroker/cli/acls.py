@@ -19,10 +19,13 @@ from kbroker.cli.shared.streams.output import (
 from kbroker.client.admin.acls import (
     AUTHORIZER_ADVICE,
     acl_fields,
+    checked_host,
     code_text,
     create_acls,
     delete_acls,
     list_acls,
+    principal_of,
+    spellings_of,
 )
 from kbroker.client.errors import BrokerError
 from kbroker.common.inputs import UserError
@@ -35,13 +38,11 @@ from kbroker.common.security.acl import (
     PatternType,
     Permission,
 )
-from kbroker.common.security.hosts import parse_address, parse_range
-from kbroker.common.security.principal import USER
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from kbroker.client.cluster import Cluster
 
@@ -120,7 +121,7 @@ def _add_selection(parser: argparse.ArgumentParser, *, is_filter: bool) -> None:
     repeated(
         "--principal",
         "a user's name or TYPE:NAME; * is every user",
-        type=_principal,
+        type=_name if is_filter else _as_type(principal_of),
         required=not is_filter,
     )
     for resource, option in RESOURCE_OPTIONS.items():
@@ -142,7 +143,7 @@ def _add_selection(parser: argparse.ArgumentParser, *, is_filter: bool) -> None:
     repeated(
         "--host",
         "the client's IP address or a CIDR range (default: any)",
-        type=_name if is_filter else _host,
+        type=_name if is_filter else _as_type(checked_host),
     )
     permission = parser.add_mutually_exclusive_group()
     for each in (Permission.ALLOW, Permission.DENY):
@@ -216,6 +217,7 @@ def _new_acls(arguments: argparse.Namespace) -> list[Acl]:
 def _filters(arguments: argparse.Namespace, pattern: PatternType) -> list[DeleteAclsFilter]:
     """Build filters that select anything where an option is absent. `pattern` is for names."""
     resources: Sequence[tuple[AclResource, str | None]] = _resources(arguments)
+    principals: list[str | None] = [e for name in arguments.principal for e in spellings_of(name)]
     return [
         DeleteAclsFilter(
             resource_type_filter=resource,
@@ -228,7 +230,7 @@ def _filters(arguments: argparse.Namespace, pattern: PatternType) -> list[Delete
         )
         for resource, name in resources or [(AclResource.ANY, None)]
         for operation in _operations(arguments, resource) or [AclOperation.ANY]
-        for principal in arguments.principal or [None]
+        for principal in principals or [None]
         for host in arguments.host or [None]
     ]
 
@@ -272,15 +274,16 @@ def _name(text: str) -> str:
     return text
 
 
-def _principal(text: str) -> str:
-    return text if ":" in text else f"{USER}:{_name(text)}"
+def _as_type(parse: Callable[[str], str]) -> Callable[[str], str]:
+    """Keep the message of a ValueError, which argparse would replace."""
 
+    def parse_argument(text: str) -> str:
+        try:
+            return parse(text)
+        except ValueError as error:
+            raise argparse.ArgumentTypeError(str(error)) from None
 
-def _host(text: str) -> str:
-    """Refuse a host name: brokers would store it, and it would never match a client."""
-    if text != WILDCARD and parse_address(text) is None and parse_range(text) is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is not an IP address or a CIDR range")
-    return text
+    return parse_argument
 
 
 def _operation(text: str) -> AclOperation:

@@ -6,12 +6,15 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.client.errors import check
 from kbroker.common.security.acl import (
+    WILDCARD,
     Acl,
     AclOperation,
     AclResource,
     PatternType,
     Permission,
 )
+from kbroker.common.security.hosts import parse_address, parse_range
+from kbroker.common.security.principal import USER
 from kbroker.wire.messages.create_acls import AclCreation, CreateAclsRequest, CreateAclsResponse
 from kbroker.wire.messages.delete_acls import (
     DeleteAclsFilter,
@@ -94,6 +97,34 @@ async def delete_acls(cluster: Cluster, filters: list[DeleteAclsFilter]) -> list
             check(each.error_code, "Cannot remove an ACL", each.error_message)
             deleted.append(Acl.of(each))
     return deleted
+
+
+def principal_of(text: str) -> str:
+    """Parse a user's name or TYPE:NAME, and trim both parts. Raises ValueError if one is empty.
+
+    Brokers would store `User: carol`, and it would never match carol.
+    """
+    kind, _, name = (each.strip() for each in _with_type(text).partition(":"))
+    if not (kind and name):
+        raise ValueError("the principal's type or name is empty")
+    return f"{kind}:{name}"
+
+
+def spellings_of(principal: str) -> list[str]:
+    """Return the principals to search for: another tool may have stored one with its spaces."""
+    given = _with_type(principal)
+    return [*dict.fromkeys([":".join(each.strip() for each in given.split(":", 1)), given])]
+
+
+def checked_host(text: str) -> str:
+    """Raise ValueError for a host name: brokers would store it, and it would never match."""
+    if text != WILDCARD and parse_address(text) is None and parse_range(text) is None:
+        raise ValueError(f"{text!r} is not an IP address or a CIDR range")
+    return text
+
+
+def _with_type(principal: str) -> str:
+    return principal if ":" in principal else f"{USER}:{principal}"
 
 
 def acl_fields(acl: Acl) -> dict[str, str]:

@@ -2,6 +2,10 @@
 
 import pytest
 
+from kbroker.cli import parser_of
+from kbroker.cli.shared.remote import with_cluster
+from kbroker.client.admin.acls import create_acls
+from kbroker.common.security.acl import Acl, AclOperation, AclResource, PatternType, Permission
 from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.testing import broker
 
@@ -34,6 +38,19 @@ def test_a_name_that_ends_in_a_space_is_quoted_in_the_table(terminal):
     words = "--principal", "bob", "--operation", "read", "--topic", "spaced "
     assert '"spaced "' in terminal.run("acls", "add", *words)
     assert '"spaced "' in terminal.run("acls", "remove", *words)
+
+
+def test_a_principal_is_trimmed_and_one_stored_with_a_space_can_be_removed(terminal, served):
+    words = "--principal", "User: carol", "--operation", "read", "--topic", "carols"
+    assert terminal.run_json("acls", "add", *words)[0]["principal"] == "User:carol"
+    served.acls.add("User: carol", ["write"], topic="carols")
+    assert len(terminal.run_json("acls", "list", "--principal=carol")) == 2
+    codes = AclOperation.READ, Permission.ALLOW
+    stored = Acl(AclResource.TOPIC, "carols", PatternType.LITERAL, "User: carol", "*", *codes)
+    arguments = parser_of("acls").parse_args(["list"])
+    with_cluster(arguments, lambda cluster: create_acls(cluster, [stored]))
+    assert len(terminal.run_json("acls", "remove", "--principal=User: carol")) == 3
+    assert "empty" in terminal.run("acls", "add", "--principal=User: ", *words[2:], status=1)
 
 
 def test_without_an_authorizer_the_error_says_how_to_get_one(terminal):

@@ -1,9 +1,17 @@
 """Lists, adds and removes ACLs, with the same names as the `kbroker acls` command."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Annotated, Final, TypeAlias
 
-from kbroker.client.admin.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
+from kbroker.client.admin.acls import (
+    acl_fields,
+    code_text,
+    create_acls,
+    delete_acls,
+    list_acls,
+    principal_of,
+    spellings_of,
+)
 from kbroker.common.security.acl import (
     CLUSTER_NAME,
     WILDCARD,
@@ -13,7 +21,6 @@ from kbroker.common.security.acl import (
     PatternType,
     Permission,
 )
-from kbroker.common.security.principal import USER
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
@@ -78,8 +85,9 @@ async def remove(
     Returns the removed `acls`.
     """
     resources = _resources(topic, group, transactional_id, cluster)
-    name = _principal(principal)
-    filters = [acl_filter(name, *each) for each in resources] or [acl_filter(name)]
+    _principal(principal)
+    wanted: Sequence[tuple[AclResource, str | None]] = resources or [(AclResource.ANY, None)]
+    filters = [acl_filter(name, *each) for name in spellings_of(principal) for each in wanted]
     async with hub.changing_metadata() as client:
         return _result(await client.retry(lambda: delete_acls(client, filters)))
 
@@ -91,9 +99,10 @@ async def list_all(hub: Hub) -> Fields:
 
 
 def _principal(text: str) -> str:
-    if not text:
-        raise InvalidArgument("The principal is empty.")
-    return text if ":" in text else f"{USER}:{text}"
+    try:
+        return principal_of(text)
+    except ValueError:
+        raise InvalidArgument("The principal is empty.") from None
 
 
 def _resources(

@@ -6,10 +6,12 @@ from typing import Annotated, Final
 from kbroker.client.admin.acls import (
     AUTHORIZER_ADVICE,
     acl_fields,
+    checked_host,
     code_text,
     create_acls,
     delete_acls,
     list_acls,
+    principal_of,
 )
 from kbroker.client.admin.users import delete_credential, list_credentials, set_credential
 from kbroker.client.errors import BrokerError
@@ -61,7 +63,13 @@ async def acls(context: Context, search: Search = "", page: Page = 1) -> Fields:
 
 async def add_acl(context: Context, acl: GivenAcl) -> Fields:
     """Create an ACL, and tell whether it is new."""
-    wanted = _parse(acl)
+    given = _parse(acl)
+    try:
+        wanted = given._replace(
+            principal=principal_of(given.principal), host=checked_host(given.host)
+        )
+    except ValueError as error:
+        raise InvalidArgument(f"This ACL would match no client: {error}.") from error
     is_new = wanted not in await list_acls(context.cluster, _filter(*wanted))
     await create_acls(context.cluster, [wanted])
     return {"is_new": is_new}

@@ -8,6 +8,7 @@ import { numeric } from "./route.js";
 import { button, empty, heading, live, numberColumn, pager, state, table, tabs, writeButton, writeHint } from "./widgets.js";
 
 const TABS = { acls: "ACLs", users: "Users" };
+const CLUSTER_NAME = "kafka-cluster";
 const MECHANISMS = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
 
 function listPage({ signal, query }, name, add, columns, ifEmpty) {
@@ -62,7 +63,17 @@ function addAcl(choices) {
     if (!is_new) throw new Error("Nothing has changed: this ACL exists already.");
     done("Added the ACL.");
   }
-  dialog("Add ACL", fields, { verb: "Add", action });
+  const form = dialog("Add ACL", fields, { verb: "Add", action });
+  const { resource_type: resource, pattern_type: pattern, resource_name: name } = form.elements;
+  let typed = "";
+  form.addEventListener("change", () => {
+    const isCluster = resource.value === "cluster"; // there is only one, and its name is fixed
+    if (!name.disabled) typed = name.value;
+    name.value = isCluster ? CLUSTER_NAME : typed;
+    if (isCluster) pattern.value = "literal";
+    name.disabled = pattern.disabled = isCluster;
+    name.placeholder = pattern.value === "literal" ? "* for all" : "The beginning of the names";
+  });
 }
 
 function removeAcl(acl) {
