@@ -12,6 +12,7 @@ from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.operations.parameters import OnlyPartition, Topic
 from kbroker.harness.control.operations.records import partitions_of
 from kbroker.harness.control.signatures import About
+from kbroker.wire.uuids import uuid_text
 
 from .condition import Condition
 from .context import ROWS_MAX, Context
@@ -34,6 +35,9 @@ Uncommitted = Annotated[bool, About("include open and aborted transactions")]
 Rest = Annotated[list[object] | None, About("the `rest` of the previous page")]
 Where = Annotated[list[str] | None, About("the field, operator and operand of each condition")]
 ShowsHex = Annotated[bool, About("the page shows text in hex too")]
+Undecided = Annotated[
+    list[object] | None, About("the partition and offset of each row whose transaction was open")
+]
 Partition = Annotated[int, About("the partition")]
 Offset = Annotated[int, About("the offset")]
 
@@ -53,7 +57,7 @@ async def read(
     """Read a page of records: backwards from the newest, or else forwards."""
     selector = _selector(context, search, where, shows_hex)
     scan = _scan(context, topic, selector, ROWS_MAX, uncommitted, is_backward=start == "newest")
-    logs, unstable = await _logs(context, scan, partition)
+    topic_id, logs, unstable = await _logs(context, scan, partition)
     held_back = await count_held_back(context.cluster, topic, unstable) if rest is None else None
     ranges = (
         await _seek(scan, list(logs.values()), start, at) if rest is None else _resume(logs, rest)
@@ -63,6 +67,7 @@ async def read(
         await add_outcomes(context, topic, rows)
     ends = [(each.partition, each.end) for each in logs.values()]
     return {
+        "topic_id": topic_id,
         "rows": rows,
         "ends": ends,
         "has_undecoded": selector.has_undecoded,
@@ -89,7 +94,7 @@ async def export(
     """Read the next lines of an export, which has each partition's records in their order."""
     selector = _selector(context, search, where, shows_hex)
     scan = _scan(context, topic, selector, ROWS_MAX, uncommitted, is_backward=False)
-    logs, unstable = await _logs(context, scan, partition)
+    topic_id, logs, unstable = await _logs(context, scan, partition)
     held_back = await count_held_back(context.cluster, topic, unstable) if rest is None else None
     ranges = (
         await _seek(scan, list(logs.values()), start, at) if rest is None else _resume(logs, rest)
@@ -110,6 +115,7 @@ async def export(
     if selector.has_undecoded:
         context.warnings.append("Some records cannot be decoded, and were treated as bytes.")
     return {
+        "topic_id": topic_id,
         "lines": lines,
         "held_back": held_back,
         "uncompared": selector.count_uncompared(left),
@@ -127,24 +133,35 @@ async def tail(
     where: Where = None,
     shows_hex: ShowsHex = False,
     uncommitted: Uncommitted = False,
+    undecided: Undecided = None,
 ) -> Fields:
-    """Read the newest records after `ends`. Offsets that do not fit are counted as `skipped`."""
+    """Read the newest records after `ends`. Offsets that do not fit are counted as `skipped`.
+
+    If `topic_id` has changed or the log `is_rewound`, the earlier rows and `ends` no longer hold.
+    """
     seen = {index: end for index, end in checked_rows(ends, 2, "ends")}
     selector = _selector(context, search, where, shows_hex)
     scan = _scan(context, topic, selector, TAIL_ROWS_MAX, uncommitted, is_backward=True)
-    ranges = []
-    logs, unstable = await _logs(context, scan, partition)
-    for index, first, end in logs.values():
-        position = seen.get(index, first)
-        # A position after the end belongs to a topic that has been deleted and created again.
-        ranges.append(Range(index, position if first <= position <= end else first, end))
-        seen[index] = end
+    topic_id, logs, unstable = await _logs(context, scan, partition)
+    is_rewound = any(seen.get(index, 0) > end for index, _, end in logs.values())
+    ranges = [
+        Range(index, max(first, seen.get(index, 0)), end) for index, first, end in logs.values()
+    ]
+    seen |= {index: end for index, _, end in logs.values()}
     rows, left = await scan.page(ranges)
+    earlier: list[Fields] = [
+        {"partition": index, "offset": offset}
+        for index, offset in checked_rows(undecided or [], 2, "undecided")
+        if index in logs and logs[index].start <= offset < logs[index].end
+    ]
     if uncommitted:
-        await add_outcomes(context, topic, rows)
+        await add_outcomes(context, topic, rows + earlier)
     return {
+        "topic_id": topic_id,
         "rows": rows,
+        "outcomes": earlier,
         "ends": [*seen.items()],
+        "is_rewound": is_rewound,
         "skipped": sum(r.end - r.start for r in left),
         "held_back": await count_held_back(context.cluster, topic, unstable),
         "uncompared": selector.count_uncompared(left),
@@ -237,10 +254,11 @@ def _scan(
 
 async def _logs(
     context: Context, scan: Scan, partition: int | None
-) -> tuple[dict[int, Range], list[Range]]:
-    """Return the readable offsets of each wanted partition with a leader, and those held back."""
+) -> tuple[str, dict[int, Range], list[Range]]:
+    """Return the topic id, the readable offsets of the wanted partitions, and those held back."""
     cluster = context.cluster
     wanted = await partitions_of(cluster, scan.topic, partition)
+    topic_id = uuid_text(cluster.topics[scan.topic].topic_id)
     led = [each for each in wanted if cluster.has_leader(*each)]
     if len(led) < len(wanted):
         context.warnings.append(
@@ -252,9 +270,8 @@ async def _logs(
         ends = highs | await offsets_for(cluster, {e: END for e in led if highs[e]}, scan.isolation)
     starts = await offsets_for(cluster, {each: BEGINNING for each in led if ends[each]})
     logs = {each[1]: Range(each[1], starts.get(each, 0), ends[each]) for each in led}
-    return logs, [
-        Range(each[1], ends[each], highs[each]) for each in led if ends[each] < highs[each]
-    ]
+    unstable = [Range(each[1], ends[each], highs[each]) for each in led if ends[each] < highs[each]]
+    return topic_id, logs, unstable
 
 
 async def _seek(scan: Scan, logs: list[Range], start: str, at: int | None) -> list[Range]:

@@ -114,7 +114,9 @@ def test_tailing_a_topic_skips_to_the_newest_records_and_reports_how_many_it_ski
     assert call("records.tail", topic="tailed", ends=page["ends"])["rows"] == []
     call("topics.delete", topic="tailed")
     kafka.produce("tailed", ["again"])
-    assert values(call("records.tail", topic="tailed", ends=page["ends"])) == ["again"]
+    again = call("records.tail", topic="tailed", ends=page["ends"])
+    assert (page["is_rewound"], again["is_rewound"]) == (False, True)
+    assert again["topic_id"] != page["topic_id"]
 
 
 def test_the_record_list_truncates_a_large_value_but_searches_all_of_it(call):

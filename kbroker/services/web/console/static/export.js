@@ -15,11 +15,12 @@ export async function exportRecords(wanted) {
   const omissions = new Omissions();
   const form = dialog(`Export from ${wanted.topic}`, [bar.element, status, omissions.element, notices]);
   const close = show(form.querySelector("footer button"), "Cancel");
-  let [file, records, rest] = [new Blob(), 0, null];
+  let [file, records, rest, topicId] = [new Blob(), 0, null, null];
   try {
     do {
       const page = await call("records.export", { ...wanted, rest });
       if (!form.isConnected) return;
+      if ((topicId ??= page.topic_id) !== page.topic_id) throw new Error("The topic was deleted and created again.");
       file = new Blob([file, page.lines.map((line) => `${line}\n`).join("")]);
       if (file.size > EXPORT_BYTES_MAX) {
         throw new Error(`The file would exceed ${size(EXPORT_BYTES_MAX)}. Narrow the filter, or use kbroker consume --json.`);

@@ -15,6 +15,7 @@ import { badge, button, commas, empty, facts, link, problem, progressBar, repeat
 const ROWS_MAX = 500; // in the table at a time
 const TAIL_MS = 500;
 const PAGE_ROWS = 50; // of one call
+const UNDECIDED = ["open", "unknown"];
 const FORMATS = ["auto", "json", "text", "hex"];
 
 let isExportPending = false; // until the page has applied the filter that was typed
@@ -43,19 +44,14 @@ export function recordsPage({ signal, query, about }) {
 }
 
 class RecordList {
-  rest = null; // the unread [partition, start, end]
-  ends = null; // the [partition, offset] after which a tail continues
-  skipped = 0;
+  restart = h("div"); // says why the table has started over
   notices = h("div");
   status = h("span", {}, "Loading…");
   more = button("Load more", () => void this.loadMore(), { hidden: true }); // a cancelled call must not keep it busy
   bar = progressBar();
   cancel = button("Cancel", () => this.stop("Continue the search"));
   loading = null; // the AbortController of the pages being read
-  unread = null; // offsets
-  dropped = 0; // rows
-  deleted = 0; // offsets before the start of the log
-  omissions = new Omissions();
+  omitted = h("div");
   none = h("div");
 
   constructor(query, signal, onExport) {
@@ -74,7 +70,48 @@ class RecordList {
     this.table.hidden = this.none.hidden = true;
     const save = button("Export", onExport);
     const results = h("p", { class: "pager results" }, this.status, this.bar.element, this.cancel, save);
-    this.element = h("div", {}, this.notices, this.omissions.element, results, this.table, this.none, h("p", {}, this.more));
+    this.element = h("div", {}, this.restart, this.notices, this.omitted, results, this.table, this.none, h("p", {}, this.more));
+    this.clear();
+  }
+
+  clear() {
+    this.topicId = null;
+    this.rest = null; // the unread [partition, start, end]
+    this.ends = null; // the [partition, offset] after which a tail continues
+    this.unread = null; // offsets
+    this.skipped = 0; // offsets
+    this.dropped = 0; // rows
+    this.deleted = 0; // offsets before the start of the log
+    this.undecided = new Map(); // the table's rows whose transaction may still end, with their records
+    this.omissions = new Omissions();
+    show(this.omitted, this.omissions.element);
+    show(this.body);
+  }
+
+  /** Clear the table and return true, if this page is not of the log that the table shows. */
+  startsOver({ topic_id, is_rewound }) {
+    const isOther = (this.topicId ??= topic_id) !== topic_id;
+    if (!isOther && !is_rewound) return false;
+    const cause = isOther ? "The topic was deleted and created again" : "The topic has lost its newest records";
+    show(this.restart, problem(`${cause}, so the table started over at ${time(Date.now())}.`, "warning"));
+    this.clear();
+    return true;
+  }
+
+  makeRow(record) {
+    const row = tableRow(this.columns, record);
+    if (this.isLive && UNDECIDED.includes(record.transaction)) this.undecided.set(row, record);
+    return row;
+  }
+
+  showOutcomes(outcomes) {
+    const found = new Map(outcomes.map((each) => [`${each.partition}/${each.offset}`, each.transaction]));
+    for (const [row, record] of this.undecided) {
+      const transaction = found.get(`${record.partition}/${record.offset}`);
+      if (row.parentNode && (transaction === undefined || transaction === record.transaction)) continue;
+      this.undecided.delete(row);
+      if (row.parentNode) row.replaceWith(this.makeRow({ ...record, transaction }));
+    }
   }
 
   export() {
@@ -105,6 +142,10 @@ class RecordList {
       const found = await this.call("records", { ...this.seek, rest: this.rest });
       if (signal.aborted || this.signal.aborted) return;
       if (found === null) return this.stop("Try again");
+      if (this.startsOver(found)) {
+        rows = 0;
+        continue;
+      }
       this.addPage(found);
       rows += found.rows.length;
     }
@@ -127,7 +168,7 @@ class RecordList {
     this.bar.advance(page);
     this.deleted = page.deleted;
     this.omissions.add(page);
-    this.body.append(...page.rows.map((each) => tableRow(this.columns, each)));
+    this.body.append(...page.rows.map((each) => this.makeRow(each)));
     for (; this.body.rows.length > ROWS_MAX; this.dropped++) this.body.firstChild.remove();
     this.showCount([
       this.dropped > 0 && ` after the first ${number(this.dropped)}`,
@@ -137,13 +178,16 @@ class RecordList {
 
   async tail() {
     if (this.ends === null) await this.loadMore();
-    const found = this.ends && (await this.call("records.tail", { ends: this.ends }));
+    const undecided = [...this.undecided.values()].map((each) => [each.partition, each.offset]);
+    const found = this.ends && (await this.call("records.tail", { ends: this.ends, undecided }));
     if (found === null) return;
+    if (this.startsOver(found)) return this.loadMore();
     this.ends = found.ends;
     this.omissions.add(found);
     this.skipped += found.skipped;
-    this.body.prepend(...found.rows.map((each) => tableRow(this.columns, each)));
+    this.body.prepend(...found.rows.map((each) => this.makeRow(each)));
     while (this.body.rows.length > ROWS_MAX) this.body.lastChild.remove();
+    this.showOutcomes(found.outcomes);
     this.showCount(", waiting for more");
     if (this.skipped > 0) {
       this.notices.append(h("p", { class: "notice warning" }, `Skipped ${count(this.skipped, "offset")} to keep up.`));
