@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
@@ -17,9 +18,11 @@ from kbroker.cli.shared.streams.output import (
     print_table,
 )
 from kbroker.client.admin.configs import Resource, describe_configs
+from kbroker.client.admin.liveness import is_quorum_lost
 from kbroker.client.admin.replicas import ask_being_added, is_under_replicated, replica_count
 from kbroker.client.admin.topics import is_internal
 from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
+from kbroker.common.inputs import UserError
 from kbroker.wire.codes import ConfigSource, ResourceType
 from kbroker.wire.uuids import uuid_text
 
@@ -34,9 +37,11 @@ if TYPE_CHECKING:
     from kbroker.client.records.reading import FoundOffset
 
 MIN_ISR = "min.insync.replicas"
+_STALE = "The cluster has no quorum, so leaders and ISRs are stale, and may name dead brokers."
 
 _LIST_EPILOG = """\
-In the JSON, `under_replicated` and `unavailable` are numbers of partitions.
+In the JSON, `under_replicated` and `unavailable` are numbers of partitions, or null while the
+cluster has no quorum.
 
 JSON:
   [{"name", "topic_id", "internal", "partitions", "replication_factor",
@@ -48,7 +53,8 @@ example:
 _DESCRIBE_EPILOG = """\
 In the JSON, `configs` has the keys that the topic overrides, and `partitions` has those that match
 the filters. A partition's leader is null while it has none, and its offsets are null while the
-leader does not respond.
+leader does not respond. While the cluster has no quorum, leaders and ISRs are stale, and a filter
+on them ends with status 1.
 
 JSON:
   [{"name", "topic_id", "internal", "partition_count", "configs": {KEY: VALUE},
@@ -130,6 +136,10 @@ async def list_topics(cluster: Cluster, arguments: argparse.Namespace) -> None:
         if (arguments.internal or not is_internal(topic))
         and (arguments.pattern is None or fnmatchcase(name, arguments.pattern))
     ]
+    if rows and await is_quorum_lost(cluster):
+        print(f"kbroker: warning: {_STALE}", file=sys.stderr)
+        unknown = None if arguments.json else "unknown"
+        rows = [row | {"under_replicated": unknown, "unavailable": unknown} for row in rows]
     if arguments.json:
         print_json(rows)
     elif not rows:
@@ -183,15 +193,20 @@ async def describe_topics(cluster: Cluster, arguments: argparse.Namespace) -> No
     starts = await leaders_offsets(cluster, dict.fromkeys(led, BEGINNING))
     ends = await leaders_offsets(cluster, dict.fromkeys(starts, END))
     shapes = [_topic_shape(*each, starts, ends) for each in chosen]
+    is_stale = bool(topics) and await is_quorum_lost(cluster)
     if arguments.json:
         print_json(shapes)
-    elif not shapes:
+    elif not shapes and not (is_stale and filtered):
         print("No topics match." if filtered or arguments.overrides else "There are no topics.")
     else:
         for position, shape in enumerate(shapes):
             if position:
                 print()
             _print_topic(shape)
+    if is_stale and filtered:
+        raise UserError(f"{_STALE} More partitions may match.")
+    if is_stale:
+        print(f"kbroker: warning: {_STALE}", file=sys.stderr)
 
 
 async def _adding(cluster: Cluster, topics: Iterable[Topic]) -> dict[TopicPartition, int]:

@@ -60,16 +60,19 @@ async def unreachable_brokers(cluster: Cluster) -> list[int]:
     return sorted(silent)
 
 
+async def is_quorum_lost(cluster: Cluster) -> bool:
+    """Return True if the brokers find no active controller."""
+    try:
+        return await ask_controller(cluster, lambda: describe_quorum(cluster)) is None
+    except ClientError:
+        return False  # the cluster does not describe its quorum, or not to this user
+
+
 async def check_quorum(cluster: Cluster) -> None:
     """Raise ClientError if some brokers respond, but they find no active controller."""
     unreachable = await unreachable_brokers(cluster)
-    if unreachable == cluster.node_ids:
+    if unreachable == cluster.node_ids or not await is_quorum_lost(cluster):
         return
-    try:
-        if await ask_controller(cluster, lambda: describe_quorum(cluster)) is not None:
-            return
-    except ClientError:
-        return  # the cluster does not describe its quorum, or not to this user
     listed = f" Unreachable brokers: {', '.join(map(str, unreachable))}." if unreachable else ""
     raise ClientError(
         "The cluster has no quorum: no controller is active, and electing one takes a majority of "

@@ -6,20 +6,23 @@ from urllib.parse import urlencode
 
 import pytest
 from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient
 from playwright.sync_api import expect
 
+from kbroker.compat.kit.ports import free_ports
 from tests.kbroker.harness.control.clients import TIMEOUT_S
 from tests.kbroker.services.web.serving import SMALL, fetch, started
 
 from .browser import DATA_OPTIONS, click, shows, submit
 
+CLUSTER = "kafka-cluster"
 NO_CONTROL = {"has_control": False}
 MARKS = "each => getComputedStyle(each, '::before').content"
 
 
 @pytest.fixture(scope="module")
 def served():
-    words = ("serve", *DATA_OPTIONS, "--topic=zips", "--topic=twice")
+    words = ("serve", *DATA_OPTIONS, "--topic=zips", "--topic=twice", "--topic=ended")
     with started(*words, KBROKER_REGISTRY_LOGIN="none") as found:
         yield found
 
@@ -177,6 +180,104 @@ def test_an_error_goes_when_the_input_is_corrected(page, visit):
     expect(page.locator("dialog .notice")).to_have_count(0)
 
 
+def test_the_acl_form_trims_the_users_name_and_fills_in_the_clusters(page, visit):
+    visit("acls")
+    click(page, "Add ACL")
+    page.get_by_label("Principal").fill("User: carol")
+    page.locator("[name=resource_name]").fill("typed")
+    page.get_by_label("Pattern").select_option("prefixed")
+    for resource, name in (("cluster", CLUSTER), ("group", "typed"), ("cluster", CLUSTER)):
+        page.get_by_label("Resource").select_option(resource)
+        expect(page.locator("[name=resource_name]")).to_have_value(name)
+    page.get_by_label("Host").fill("localhost")
+    click(page, "Add")
+    shows(page, "not an IP address", "dialog")
+    page.get_by_label("Host").fill("*")
+    click(page, "Add")
+    shows(page, "User:carolallowreadclusterkafka-clusterliteral*")
+
+
+def test_the_references_of_a_new_version_are_shown_and_changed(page, visit, served):
+    def record(name, *types):
+        fields = [{"name": f"f{n}", "type": each, "default": None} for n, each in enumerate(types)]
+        return json.dumps({"type": "record", "name": name, "fields": fields})
+
+    for types in ((), ("null",)):
+        register(served, "item", record("Item", *types))
+    visit("schemas")
+    order = record("Order", ["null", "Item"])
+    submit(page, "Register schema", "Check compatibility", subject="order", schema=order)
+    shows(page, "The schema is invalid.", "dialog")
+    click(page, "Add reference")
+    for label, text in (("Reference", "Item"), ("Its subject", "item"), ("Its version", "1")):
+        page.get_by_label(label, exact=True).fill(text)
+    click(page, "Register")
+    shows(page, "Itemitem1")
+
+    click(page, "New version")
+    expect(page.get_by_label("Its version")).to_have_value("1")
+    page.get_by_label("Its version").fill("")  # the latest
+    click(page, "Register")
+    shows(page, "Itemitem2")
+
+    submit(page, "New version", "Check compatibility", schema=record("Order"))
+    shows(page, "Compatible.", "dialog")
+    click(page, "Remove reference")
+    expect(page.locator("dialog .notice")).to_have_count(0)
+    click(page, "Register")
+    shows(page, '-reference: {"name": "Item"')
+
+
+def test_a_subjects_level_returns_to_the_default(page, visit, served):
+    register(served, "levelled", '"int"')
+    visit("schema?subject=levelled")
+    for level, text in (("NONE", "NONE"), ("The default (BACKWARD)", "BACKWARD (default)")):
+        click(page, "Set compatibility")
+        page.get_by_label("Level").select_option(level)
+        click(page, "Save")
+        shows(page, f"Compatibility{text}")
+
+
+def test_a_tail_shows_how_each_open_transaction_ends(page, visit, config):
+    producer = Producer(config | {"transactional.id": "tailed"})
+    producer.init_transactions(TIMEOUT_S)
+    visit("records?topic=ended&live=true&uncommitted=true")
+    for end in (producer.abort_transaction, producer.commit_transaction):
+        producer.begin_transaction()
+        producer.produce("ended", "v")
+        assert producer.flush(TIMEOUT_S) == 0
+        shows(page, "open", "td[data-title=Transaction] >> nth=0")
+        end(TIMEOUT_S)
+    expect(page.locator("td[data-title=Transaction]")).to_have_text(["committed", "aborted"])
+
+
+def test_a_tail_starts_over_when_its_topic_is_created_again(page, visit, config):
+    write(config, "again", "old 0", "old 1", "old 2")
+    visit("records?topic=again&live=true")
+    shows(page, "3 records, waiting")
+    page.route("**/api/records.tail", lambda route: route.abort())  # it misses the empty topic
+    admin = AdminClient(config)
+    admin.delete_topics(["again"])["again"].result(TIMEOUT_S)
+    write(config, "again", *(f"new {n}" for n in range(5)))
+    page.unroute("**/api/records.tail")
+    shows(page, "deleted and created again")
+    expect(page.locator("td[data-title=Value]")).to_have_text([f"new {4 - n}" for n in range(5)])
+
+
+@pytest.mark.full
+def test_a_tail_starts_over_when_the_broker_restarts_on_temporary_data(page):
+    words = "serve", "--listen=127.0.0.1:0", f"--console={free_ports(1)[0]}", "--topic=t"
+    for values in (["a", "b"], ["c", "d", "e"]):
+        with started(*words, KBROKER_CONSOLE_TOKEN="t" * 32) as found:
+            write({"bootstrap.servers": found["KAFKA_BOOTSTRAP_SERVERS"]}, "t", *values)
+            if page.url == "about:blank":
+                page.goto(found["KBROKER_CONSOLE_URL"])
+                shows(page, "Quorum")
+                page.goto(f"{page.url.partition('#')[0]}#/records?topic=t&live=true")
+            expect(page.locator("td[data-title=Value]")).to_have_text(values[::-1])
+    shows(page, "deleted and created again")
+
+
 def test_without_an_authorizer_the_page_says_how_to_get_one_and_offers_no_form(page):
     with started("serve", "--listen=127.0.0.1:0", "--console=0") as found:
         page.goto(found["KBROKER_CONSOLE_URL"])
@@ -207,8 +308,14 @@ def test_after_two_of_three_nodes_are_killed_each_page_says_that_its_figures_are
         click(page, "Topics", "link")
         shows(page, "Topics", "h1")
         shows(page, "are old")
+        shows(page, "unknown", "td[data-title=Health]")
+        click(page, "orders", "link")
+        click(page, "Partitions", "link")
+        shows(page, "(old)", "td[data-title=ISR] >> nth=0")
 
         click(page, "Cluster", "link")
         click(page, "Start node 2")
         expect(page.locator("main")).not_to_contain_text("majority")
         expect(page.locator("main")).to_contain_text(re.compile(r"Offline\d"))
+        click(page, "Topics", "link")
+        shows(page, "under-replicated", "td[data-title=Health]")

@@ -1,15 +1,19 @@
 """The commands say so when nodes are dead, even if no controller is left to fence them."""
 
+import json
 import random
 
 import pytest
 import trio
 
+from kbroker.cli import parser_of
 from kbroker.cli.cluster.status import look
 from kbroker.cli.produce.destination import start_producer, warn_of_lost_quorum
 from kbroker.cli.shared.remote import explaining_failure
+from kbroker.cli.topics.describe import describe_topics, list_topics
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.records.producer import Producer
+from kbroker.common.inputs import UserError
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.node.replicated import TOPIC, create
 from tests.kbroker.broker.node.several import NODES, settings
@@ -52,6 +56,30 @@ def test_commands_report_a_lost_quorum_when_two_of_three_nodes_are_killed(capsys
             with trio.fail_after(15):
                 await warn_of_lost_quorum(stuck, lambda: cluster.client(1))
             assert "no quorum" in capsys.readouterr().err
+
+    simulate(story, nodes=NODES, settings=settings, limit_s=100)
+
+
+@pytest.mark.slow
+def test_topics_do_not_look_healthy_without_a_quorum(capsys):
+    parse = parser_of("topics").parse_args
+
+    async def story(cluster):
+        await cluster.ready()
+        await create(cluster)
+        async with cluster.client(1) as client:
+            await describe_topics(client, parse(["describe", "--unavailable"]))
+            assert capsys.readouterr() == ("No topics match.\n", "")
+            cluster.node(2).kill()
+            cluster.node(3).kill()
+            await until_async(lambda: not cluster.node(1).raft.is_leader)
+            await list_topics(client, parse(["list", "--json"]))
+            out, err = capsys.readouterr()
+            assert json.loads(out)[0]["unavailable"] is None
+            assert "no quorum" in err
+            with pytest.raises(UserError, match="no quorum"):
+                await describe_topics(client, parse(["describe", "--unavailable"]))
+            assert capsys.readouterr().out == ""
 
     simulate(story, nodes=NODES, settings=settings, limit_s=100)
 

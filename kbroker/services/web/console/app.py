@@ -49,7 +49,7 @@ if TYPE_CHECKING:
 CALL_TIMEOUT_S: Final = 20.0
 CALLS: Final = {
     "cluster": Operation(cluster.overview),
-    "quorum": Operation(cluster.quorum_state),
+    "quorum": Operation(cluster.liveness),
     "transactions": Operation(cluster.transactions),
     "topics": Operation(topics.listing),
     "topics.partitions": Operation(topics.partitions),

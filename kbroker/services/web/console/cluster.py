@@ -36,7 +36,7 @@ async def overview(context: Context, page: Page = 1) -> Fields:
     """
     cluster = context.cluster
     # This comes first, because a broker that reaches the controller has current metadata too.
-    quorum = await quorum_state(context)
+    quorum = await _quorum_state(context)
     metadata = await cluster.refresh(None)
     topics = list(cluster.topics.values())
     partitions = [each for topic in topics for each in topic.partitions]
@@ -69,7 +69,14 @@ async def overview(context: Context, page: Page = 1) -> Fields:
     }
 
 
-async def quorum_state(context: Context) -> Fields:
+async def liveness(context: Context) -> Fields:
+    """Find out whether the quorum is lost, and whether leaders and ISRs may be old."""
+    is_lost = (await _quorum_state(context))["is_quorum_lost"]
+    is_old = is_lost or bool(await unreachable_brokers(context.cluster))
+    return {"is_quorum_lost": is_lost, "is_old": is_old}
+
+
+async def _quorum_state(context: Context) -> Fields:
     """Describe the quorum. If it is lost, nothing fences dead brokers or moves their partitions."""
     cluster = context.cluster
     try:

@@ -21,11 +21,19 @@ const UNHEALTHY = [
   ], "wrap"],
 ];
 
+let liveness = null; // a promise of the latest result
+
+/** Add `is_old` to the result of a call: whether the metadata's leaders and ISRs cannot be trusted. */
+export const withAge = async (result) => ({ ...(await result), is_old: (await liveness).is_old });
+
 /** Keep a notice in `element` while the quorum is lost. It stands above every page. */
 export function watchQuorum(element) {
   repeat(new AbortController().signal, QUORUM_MS, async () => {
     // If the brokers do not respond, nothing is known of the quorum, and the page shows that error.
-    const { is_quorum_lost } = await call("quorum").catch(() => ({}));
+    const next = call("quorum").catch(() => ({ is_old: true }));
+    liveness ??= next;
+    const { is_quorum_lost } = await next;
+    liveness = next;
     if (Boolean(is_quorum_lost) !== element.hasChildNodes()) show(element, is_quorum_lost ? problem(QUORUM_LOST) : null);
   });
 }

@@ -1,6 +1,7 @@
 // The list of topics, the partitions and configs of one, and the actions on topics.
 
 import { call } from "./api.js";
+import { withAge } from "./cluster.js";
 import { h } from "./dom.js";
 import { size } from "./format.js";
 import { askFirst, checkbox, dialog, done, filters, input, lines, numberInput, search } from "./forms.js";
@@ -12,7 +13,8 @@ const TABS = { records: "Records", partitions: "Partitions", readers: "Groups", 
 const GROUPS_SHOWN = 3;
 const SIZE = ["Size", (each) => size(each.size), "number"];
 
-function health({ name, offline, under_replicated }) {
+function health({ name, offline, under_replicated }, isOld) {
+  if (isOld) return badge("unknown", "warning");
   if (!offline && !under_replicated) return badge("in sync", "good");
   const text = offline ? badge(`${offline} offline`, "bad") : badge(`${under_replicated} under-replicated`, "warning");
   return link("partitions", { topic: name }, text);
@@ -30,9 +32,9 @@ const lossOf = (topic, { losses }) => (Object.hasOwn(losses, topic) ? losses[top
 const lossNotice = (loss) => loss && problem(`This is an internal topic. ${loss}`);
 
 export function topicsPage({ signal, query, about }) {
-  const columns = [
+  const columns = ({ is_old }) => [
     ["Topic", ({ name }) => [link("records", { topic: name }, name), lossOf(name, about) && [" ", badge("internal")]], "wrap"],
-    ["Health", health, "double"],
+    ["Health", (each) => health(each, is_old), "double"],
     ["Groups", groupLinks, "wrap"],
     numberColumn("Partitions", "partitions"),
     numberColumn("Replicas", "replicas"),
@@ -46,7 +48,7 @@ export function topicsPage({ signal, query, about }) {
   return [
     heading("Topics", writeButton("Create topic", create, { class: "primary" })),
     filters(search(query.search, "Part of a name"), checkbox("Internal topics", "internal", query.internal)),
-    live(signal, () => call("topics", wanted), (found) => [table(columns, found.rows, none), pager(found)]),
+    live(signal, () => withAge(call("topics", wanted)), (found) => [table(columns(found), found.rows, none), pager(found)]),
   ];
 }
 
@@ -63,19 +65,20 @@ export function topicHeading(topic, about) {
 }
 
 export function partitionsPage({ signal, about, query: { topic, page } }) {
-  const columns = [
+  const old = () => h("small", {}, " (old)");
+  const columns = ({ is_old }) => [
     ["Partition", (each) => link("records", { topic, partition: each.index }, each.index)],
-    ["Leader", (each) => (each.leader < 0 ? badge("none", "bad") : each.leader)],
+    ["Leader", (each) => [each.leader < 0 ? badge("none", "bad") : each.leader, is_old && old()]],
     ["Leader epoch", (each) => each.leader_epoch],
     ["Replicas", (each) => each.replicas.join(", ")],
-    ["ISR", (each) => badge(each.isr.join(", ") || "none", each.isr.length < each.replicas.length ? "warning" : "good")],
+    ["ISR", ({ isr, replicas }) => [badge(isr.join(", ") || "none", is_old || isr.length < replicas.length ? "warning" : "good"), is_old && old()]],
     numberColumn("Start offset", "start"),
     numberColumn("End offset", "end"),
     numberColumn("Records", "records"),
     SIZE,
   ];
-  const load = () => call("topics.partitions", { topic, page: numeric(page) });
-  return [topicHeading(topic, about), live(signal, load, (found) => [table(columns, found.rows), pager(found)])];
+  const load = () => withAge(call("topics.partitions", { topic, page: numeric(page) }));
+  return [topicHeading(topic, about), live(signal, load, (found) => [table(columns(found), found.rows), pager(found)])];
 }
 
 export function configsPage({ signal, about, query: { topic, search: wanted = "" } }) {
