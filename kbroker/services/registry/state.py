@@ -45,7 +45,8 @@ class Version(NamedTuple):
     is_deleted: bool = False
     # False if kbroker 0.4 or earlier, or another registry, chose the spelling of the text.
     is_canonical: bool = True
-    timestamp_ms: int | None = None
+    timestamp_ms: int | None = None  # of its latest record
+    created_ms: int | None = None  # of its first record
 
     @property
     def context(self) -> str:
@@ -63,7 +64,8 @@ class Version(NamedTuple):
 
     def record(self) -> Record:
         value = {**self.place(), "id": self.id, **self.schema.fields(), "deleted": self.is_deleted}
-        return self.key(), value | {"canonical": self.is_canonical}
+        created = {} if self.created_ms is None else {"createTs": self.created_ms}
+        return self.key(), value | created | {"canonical": self.is_canonical}
 
 
 class Seeded(NamedTuple):
@@ -144,7 +146,9 @@ class State:
                 self.count_ids({context_of(value["subject"]): value["id"]})
                 place = value["subject"], value["version"], value["id"]
                 flags = bool(value.get("deleted")), bool(value.get("canonical"))
-                self._add(Version(*place, schema_from(value), *flags, timestamp_ms))
+                old = self.subjects.get(value["subject"], {}).get(value["version"])
+                created_ms = value.get("createTs") or (old and old.created_ms) or timestamp_ms
+                self._add(Version(*place, schema_from(value), *flags, timestamp_ms, created_ms))
             case {"keytype": "CONFIG" | "MODE" as kind}, None:
                 self.settings.pop((kind, _scope(key)), None)
             case {"keytype": "CONFIG" | "MODE" as kind}, dict(fields):
@@ -225,14 +229,14 @@ class State:
         raise RegistryError(Code.VERSION_NOT_FOUND, f"Version {number} not found.")
 
     def using(self, schema_id: int | str, context: str = DEFAULT_CONTEXT) -> list[Version]:
-        """List the versions with an id or a GUID. Raises RegistryError if there are none."""
+        """List the versions with an id or a GUID, live ones first. Raises RegistryError if none."""
         if isinstance(schema_id, str):
             found = self.guids.get(schema_id)
         else:
             found = self.uses.get((context, schema_id))
         if found is None:
             raise RegistryError(Code.SCHEMA_NOT_FOUND, f"Schema {schema_id} not found")
-        return list(found.values())
+        return sorted(found.values(), key=lambda each: each.is_deleted)
 
     def resolve(self, reference: Reference) -> Schema:
         """Find the target of a reference. Raises InvalidSchema if there is none."""

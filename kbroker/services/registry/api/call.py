@@ -107,7 +107,7 @@ class Call:
         for name in self._in_each_context(subject):
             uses = self.state.uses.get((context_of(name), number), {}).values()
             if any(each.subject == name for each in uses):
-                return sorted(uses, key=lambda each: each.subject != name)
+                return sorted(uses, key=lambda each: (each.subject != name, each.is_deleted))
         return self.state.using(number, context_of(subject))
 
     @property
@@ -145,11 +145,15 @@ class Call:
         if style == "serialized" and schema.type == PROTOBUF:
             text = parse(version.resolvable(), self.state.resolve).serialized
             schema = schema._replace(text=text)
-        elif style == "ignore_extensions" or (style == "resolved" and schema.references):
+        elif style in ("ignore_extensions", "logical") or (
+            style == "resolved" and schema.references
+        ):
             raise unsupported(f"format={style}")
         fields = {**version.place(), "id": version.id, "guid": version.schema.guid()}
         if version.timestamp_ms is not None:
             fields["ts"] = version.timestamp_ms
+            if version.created_ms != version.timestamp_ms:
+                fields["createTs"] = version.created_ms
         return fields | schema.fields() | {"deleted": version.is_deleted}
 
     def _checked_name(self, given: str) -> str:
@@ -163,7 +167,8 @@ class Call:
 
     def _unaliased(self, name: str) -> str:
         alias = self.state.settings.get((CONFIG, name), {}).get("alias")
-        return self._checked_name(in_context(context_of(name), alias)) if alias else name
+        context, rest = split_subject(name)
+        return self._checked_name(in_context(context, alias)) if alias and rest else name
 
     def _in_each_context(self, name: str) -> list[str]:
         if context_of(name) != DEFAULT_CONTEXT:

@@ -6,7 +6,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from kbroker.services.registry.contracts import VERSION_PROPERTY, property_of, with_version
-from kbroker.services.registry.schema import AVRO
+from kbroker.services.registry.formats import parse
+from kbroker.services.registry.schema import AVRO, PROTOBUF
 from kbroker.services.registry.spelling import avro_structure, is_respelt, outline, own_structure
 
 if TYPE_CHECKING:
@@ -55,6 +56,8 @@ def find_version(call: Call, schema: Schema, versions: list[Version]) -> Version
             continue
         if schema.text == each.schema.text:
             return each
+        if schema.type == PROTOBUF and _differ_in_option_dots(call, schema, each):
+            return each
         if schema.type == AVRO:
             structure = structure or avro_structure(
                 schema.in_context(context), state.resolve, own_structure
@@ -62,6 +65,15 @@ def find_version(call: Call, schema: Schema, versions: list[Version]) -> Version
             if structure == avro_structure(each.resolvable(), state.resolve, state.structure):
                 return each
     return None
+
+
+def _differ_in_option_dots(call: Call, schema: Schema, version: Version) -> bool:
+    """Return True if only a dot before an option's name differs, as between Java's clients."""
+    if schema.text.replace("(.", "(") != version.schema.text.replace("(.", "("):
+        return False
+    stored = version.resolvable()
+    given = parse(stored._replace(text=schema.text), call.state.resolve)
+    return given.normalized() == parse(stored, call.state.resolve).normalized()
 
 
 def _has_same_contract(schema: Schema, version: Version) -> bool:

@@ -62,7 +62,8 @@ def get_latest_with_metadata(call: Call) -> Fields:
 
 
 def list_referrers(call: Call) -> list[int]:
-    version = call.state.version(call.subject, call.version, deleted=True)
+    deleted = call.version != LATEST or call.flag("deleted")
+    version = call.state.version(call.subject, call.version, deleted=deleted)
     return call.page(sorted({each.id for each in call.state.referrers([version])}))
 
 

@@ -56,7 +56,7 @@ def register(call: Call) -> Fields:
         if is_numbered or property_of(schema.metadata, VERSION_PROPERTY) is not None:
             schema = schema._replace(metadata=contracts.with_version(schema.metadata, number))
         _check_new(call, given)
-        if reasons := _conflicts(call, schema, live):
+        if not call.flag("force") and (reasons := _conflicts(call, schema, live)):
             raise RegistryError(
                 Code.INCOMPATIBLE,
                 "Schema being registered is incompatible with an earlier schema for subject "
@@ -136,7 +136,7 @@ def _canonical(call: Call, schema: Schema, subject: str) -> Schema:
             return schema
         raise
     normalizes = call.flag("normalize") or call.config.get("normalize")
-    text = parsed.normalized() if normalizes else parsed.text
+    text = parsed.normalized() if normalizes and call.mode != "IMPORT" else parsed.text
     if not text.strip():
         raise InvalidSchema("it declares nothing, so its canonical text would be empty.")
     check_size(text)
@@ -201,8 +201,9 @@ def _add(call: Call, schema: Schema, number: int, wanted_id: int | None) -> Vers
     parse(schema.in_context(context), state.resolve)  # never store a text that cannot be read
     shared = [each for each in sharing_id(call, schema, context) if wanted_id in (None, each.id)]
     if shared:  # an id keeps its first spelling
-        version = shared[0]._replace(
-            subject=call.subject, number=number, is_deleted=False, timestamp_ms=None
+        first = shared[0]
+        version = Version(
+            call.subject, number, first.id, first.schema, is_canonical=first.is_canonical
         )
     else:
         schema_id = wanted_id or state.last_ids.get(context, 0) + 1
@@ -213,10 +214,13 @@ def _add(call: Call, schema: Schema, number: int, wanted_id: int | None) -> Vers
         raise RegistryError(Code.NOT_PERMITTED, f"Ids and versions end at {NUMBER_MAX}.")
     if context not in state.contexts:
         call.records.append(context_record(context, exists=True))
+    if (overwritten := state.subjects.get(call.subject, {}).get(number)) is not None:
+        version = version._replace(created_ms=overwritten.created_ms)
     call.records.append(version.record())
-    for each in state.versions(call.subject, deleted=True):
-        is_replaced = each.is_deleted and each.id == version.id and each.number < number
-        if is_replaced and not state.referrers([each], deleted=True):
+    # Of the deleted versions with this id, the newest stays to show that the id was used before.
+    deleted = [each for each in state.versions(call.subject, deleted=True) if each.is_deleted]
+    for each in [each for each in deleted if each.id == version.id and each.number < number][:-1]:
+        if not state.referrers([each], deleted=True):
             call.records.append((each.key(), None))
     return version
 

@@ -34,6 +34,7 @@ _PLAIN_FIELDS: Final = {
 # These are accepted only with the value that describes what the registry does anyway.
 _FIXED_FIELDS: Final = {
     "aliasForDeks": "",
+    "provenanceAlgorithm": "DISABLED",
     "validateFields": False,
     "validateRules": False,
 }
@@ -50,10 +51,11 @@ def get_mode(call: Call) -> Fields:
 def set_config(call: Call) -> Fields:
     call.check_writable()
     changes = _config_changes(call)
-    config = call.state.settings.get((CONFIG, call.scope), {}) | changes
-    config = {name: value for name, value in config.items() if value is not None}
+    old = call.state.settings.get((CONFIG, call.scope), {})
+    config = {name: value for name, value in (old | changes).items() if value is not None}
     check_size(compact_json(config))
-    call.records.append(setting_record(CONFIG, call.scope, config))
+    if config != old:
+        call.records.append(setting_record(CONFIG, call.scope, config))
     return {"compatibility" if n == "compatibilityLevel" else n: v for n, v in config.items()}
 
 
@@ -96,6 +98,8 @@ def _config_changes(call: Call) -> Fields:
             changes[name] = rule_set_from(value)
             check_rules(changes[name])
         elif name == "compatibilityPolicy":
+            if str(value).upper() in ("LOGICAL", "LOGICAL_V3"):
+                raise unsupported(f"the config {name}={value}")
             policies = ("STRICT", "LENIENT")
             changes[name] = (
                 None if value is None else _choice(call, name, policies, Code.INVALID_LEVEL)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from kbroker.services.registry.errors import RegistryError
 
-CONFLUENT_VERSION: Final = "8.3.1"  # clients choose features by it
+CONFLUENT_VERSION: Final = "8.4.2"  # clients choose features by it
 
 log = logging.getLogger("kbroker.registry")
 

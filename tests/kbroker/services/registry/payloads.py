@@ -21,7 +21,7 @@ def array(items):
 def text_of(schema):
     if isinstance(schema, str) and schema.startswith("syntax"):  # as the registry stores it
         return parse_source(Source("PROTOBUF", schema, (), Mode.NEW)).text
-    return json.dumps(schema)
+    return schema.decode() if isinstance(schema, bytes) else json.dumps(schema)
 
 
 def encode_fields(kind, schema, fields):

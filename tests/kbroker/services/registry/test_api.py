@@ -137,8 +137,7 @@ def test_soft_deleted_schemas_stay_readable_by_id_until_they_are_permanently_del
     assert api("DELETE /subjects/s") == 40404
     assert (api("GET /subjects"), api("GET /subjects?deleted=true")) == ([], ["s"])
     assert api("GET /config/s") == {"compatibilityLevel": "FULL"}
-    # Version 3 has replaced the deleted version 2, which had the same id.
-    assert api("DELETE /subjects/s?permanent=true") == [1, 3]
+    assert api("DELETE /subjects/s?permanent=true") == [1, 2, 3]
     assert api("GET /config/s") == 40408
     assert api("GET /schemas/ids/2") == 40403
     assert api.register("s", V1) == 3
@@ -169,3 +168,57 @@ def test_import_mode_accepts_explicit_ids_and_readonly_mode_refuses_changes(api)
     assert api("GET /subjects/s/versions") == [4, 5]
     api("PUT /mode", mode="READONLY_OVERRIDE")
     assert api("DELETE /subjects/s") == 42205
+
+
+def test_force_registers_an_incompatible_schema_but_not_an_invalid_one(api):
+    api.register("s", '"int"')
+    assert api.register("s", '"string"') == 40901
+    assert api("POST /subjects/s/versions?force=true", schema='"string"')["version"] == 2
+    assert api("POST /subjects/s/versions?force=true", schema='"nothing"') == 42201
+
+
+def test_registering_a_deleted_schema_again_keeps_its_newest_deleted_version(api):
+    for _ in range(2):
+        api.register("s", '"int"')
+        api("DELETE /subjects/s")
+    assert api.register("s", '"int"') == 1
+    assert api("GET /subjects/s/versions?deleted=true") == [2, 3]
+    assert [each["version"] for each in api("GET /schemas/ids/1/versions?deleted=true")] == [2, 3]
+    for target in ("/schemas/ids/1", "/schemas/ids/1?subject=s"):
+        assert (api(f"GET {target}")["version"], api(f"GET {target}")["deleted"]) == (3, False)
+
+
+def test_an_update_that_changes_nothing_gives_a_subject_no_config(api):
+    assert api("PUT /config/s") == api("PUT /config/s", normalize=None) == {}
+    assert api("GET /config/s") == 40408
+
+
+def test_the_referrers_of_the_latest_version_are_those_of_a_deleted_one_only_on_request(api):
+    api("PUT /config", compatibility="NONE")
+    assert [api.register("s", record("A", a=each)) for each in ("int", "long")] == [1, 2]
+    api.register("t", record(a="A"), references=reference("A", "s"))
+    api("DELETE /subjects/s/versions/2")
+    assert api("GET /subjects/s/versions/latest/referencedby") == [3]
+    assert api("GET /subjects/s/versions/latest/referencedby?deleted=true") == []
+    assert api("GET /subjects/s/versions/2/referencedby") == []
+
+
+def test_the_alias_of_a_context_does_not_redirect_the_lookup_of_an_id(api):
+    assert api.register(":.c:s", '"int"') == api.register(":.d:s", '"long"') == 1
+    api("PUT /config/:.c:", alias=":.d:s")
+    assert api("GET /schemas/ids/1?subject=:.c:")["schema"] == '"int"'
+
+
+@pytest.mark.parametrize(
+    ("request_line", "body"),
+    [
+        ("PUT /config", {"compatibilityPolicy": "LOGICAL"}),
+        ("PUT /config", {"compatibilityPolicy": "logical_v3"}),
+        ("PUT /config", {"provenanceAlgorithm": "ENABLED"}),
+        ("GET /schemas/ids/1?format=logical", {}),
+    ],
+)
+def test_logical_types_and_provenance_are_refused_as_unsupported(api, request_line, body):
+    api.register("s", '"int"')
+    assert api(request_line, **body) == 422
+    assert "support" in api.message

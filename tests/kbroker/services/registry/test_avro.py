@@ -177,3 +177,28 @@ def test_a_record_with_bytes_after_its_value_is_not_decoded():
 def test_a_type_whose_name_is_only_a_dot_is_refused_in_a_subject_with_versions(api):
     api.register("s", record())
     assert api.register("s", record(a=fixed(1) | {"name": "."})) == 42201
+
+
+@pytest.mark.parametrize(
+    ("schema", "has_value"),
+    [
+        (record(a="R"), False),
+        (record(a=record("S", b="R")), False),
+        (record(a=["R", record("S", b="S")]), False),
+        (record(a="int", b=enum()), False),
+        (record(a=[]), False),
+        (enum(), False),
+        (record(a=["R", "null"]), True),
+        (record(a=["R", record("S", b="int")], c="S"), True),
+        (record(a=array("R"), b={"type": "map", "values": "R"}), True),
+        (["null", record(a="R")], True),
+        (record(), True),
+    ],
+)
+def test_a_new_schema_is_refused_if_it_has_no_finite_value(schema, has_value):
+    assert accepting_modes(schema) == (list(Mode) if has_value else [Mode.STORED])
+
+
+def test_the_refusal_of_an_endless_record_names_its_field(api):
+    assert api.register("s", record(a="int", next="R")) == 42201
+    assert "'R.next'" in api.message

@@ -102,15 +102,16 @@ def test_setting_import_mode_again_keeps_the_imported_schemas(api):
     assert api("GET /subjects/s/versions") == [1]
 
 
-def test_registering_a_deleted_schema_again_keeps_its_old_version_only_for_a_referrer(api):
+def test_registering_a_deleted_schema_again_keeps_older_versions_only_for_a_referrer(api):
     for subject in ("used", "unused"):
         api.register(subject, V1)
     api.register("outer", record("O", r="R"), references=reference("R", "used"))
-    for subject in ("outer", "used", "unused"):
+    api("DELETE /subjects/outer")
+    for subject in ("used", "unused") * 2:
         api(f"DELETE /subjects/{subject}")
-    assert api.register("used", V1) == api.register("unused", V1) == 1
-    assert api("GET /subjects/used/versions?deleted=true") == [1, 2]
-    assert api("GET /subjects/unused/versions?deleted=true") == [2]
+        assert api.register(subject, V1) == 1
+    assert api("GET /subjects/used/versions?deleted=true") == [1, 2, 3]
+    assert api("GET /subjects/unused/versions?deleted=true") == [2, 3]
 
 
 def test_a_subject_keeps_its_config_until_its_last_version_is_erased(api):
@@ -129,11 +130,11 @@ def test_other_rules_make_a_new_version_of_the_same_text(api):
     assert ids == [1, 2, 1]
 
 
-def test_normalize_applies_in_import_mode(api):
+def test_normalize_does_not_apply_in_import_mode(api):
     api("PUT /mode", mode="IMPORT")
     schema = {"type": "string", "title": "t"}
     api("POST /subjects/s/versions?normalize=true", schema=schema, schemaType="JSON", id=7)
-    assert api("GET /schemas/ids/7/schema") == '{"title":"t","type":"string"}'
+    assert api("GET /schemas/ids/7/schema") == '{"type":"string","title":"t"}'
 
 
 def test_the_first_reference_wins_if_two_versions_have_one_name(api):

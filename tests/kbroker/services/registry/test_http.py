@@ -81,7 +81,7 @@ async def test_a_request_that_confluent_refuses_is_accepted_with_one_warning_unl
         found, _, error = await strict.send(target, SCHEMA | fields, **headers)
         assert (found, error["error_code"]) == (status, code)
     (warning,) = caplog.messages
-    assert f"Confluent's registry 8.3.1 refuses with error {code}" in warning
+    assert f"Confluent's registry 8.4.2 refuses with error {code}" in warning
     assert list(strict.state.subjects) == ["s"]
 
 

@@ -28,6 +28,10 @@ def draft4(schema):
     return schema | {"$schema": "http://json-schema.org/draft-04/schema#"}
 
 
+def chained(schema):
+    return {"$ref": "#/$defs/a", "$defs": {"a": {"$ref": "#/$defs/b"}, "b": schema}}
+
+
 def parse(schema, mode=Mode.NEW):
     return JsonSchema(json.dumps(schema), (), mode)
 
@@ -60,7 +64,20 @@ WIDENINGS = [
     ({"maxProperties": 3}, opened(), "MAX_PROPERTIES_ADDED"),
     ({"exclusiveMinimum": 0.5}, {"exclusiveMinimum": 0}, "EXCLUSIVE_MINIMUM_INCREASED"),
     ({"multipleOf": 6}, {"multipleOf": 2}, "MULTIPLE_OF_EXPANDED"),
-    ({"multipleOf": 4.5}, {"multipleOf": 2}, "MULTIPLE_OF_EXPANDED"),
+    ({"multipleOf": 1}, {"multipleOf": 0.5}, "MULTIPLE_OF_EXPANDED"),
+    ({"multipleOf": 0.3}, {"multipleOf": 0.1}, "MULTIPLE_OF_EXPANDED"),
+    ({"multipleOf": 1e300}, {"multipleOf": 1e-300}, "MULTIPLE_OF_EXPANDED"),
+    ({"const": 1}, {"enum": [1, 2]}, "ENUM_ARRAY_NARROWED"),
+    (STRING | {"const": "a"}, STRING | {"enum": ["a", "b"]}, "COMBINED_TYPE_SUBSCHEMAS_CHANGED"),
+    (opened() | NEEDS_A, opened(), "REQUIRED_ATTRIBUTE_ADDED"),
+    (opened(a={}) | NEEDS_A, opened(), "REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"),
+    (chained(INTEGER), chained(NUMBER), "TYPE_NARROWED"),
+    (INTEGER, chained(NUMBER), "TYPE_NARROWED"),
+    (
+        modern(closed()),
+        modern(closed(a=STRING | {"default": None}) | NEEDS_A),
+        "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
+    ),
     (STRING | {"pattern": "a"}, STRING, "PATTERN_ADDED"),
     ({"uniqueItems": True}, {"uniqueItems": False}, "UNIQUE_ITEMS_ADDED"),
     ({"not": NUMBER}, {"not": INTEGER}, "NOT_TYPE_EXTENDED"),
@@ -112,16 +129,15 @@ def test_a_schema_may_widen_but_not_narrow(narrow, wide, conflict):
 @pytest.mark.parametrize(
     ("one", "other"),
     [
-        ({"const": 1}, {"enum": [1, 2]}),
+        ({"const": 1}, {"enum": [2, 3]}),
         ({"const": 1}, {"const": 2}),
         ({"pattern": "a"}, {"pattern": "b"}),
         ({"multipleOf": 2}, {"multipleOf": 3}),
-        ({"multipleOf": 0.3}, {"multipleOf": 0.1}),
-        ({"multipleOf": 1}, {"multipleOf": 0.5}),
+        ({"multipleOf": 4.5}, {"multipleOf": 2}),
+        (chained({"$ref": "#/$defs/a"}), {}),
         ({"exclusiveMaximum": 3}, {"maximum": 3}),
         (STRING, {"oneOf": [INTEGER, opened()]}),
         (closed(), closed(a=STRING) | NEEDS_A),
-        (modern(closed()), modern(closed(a=STRING | {"default": None}) | NEEDS_A)),
     ],
 )
 def test_some_changes_are_refused_in_both_directions(one, other):
@@ -138,7 +154,10 @@ def test_some_changes_are_refused_in_both_directions(one, other):
         ),
         (opened(), opened() | SEALED),  # not a keyword of draft 7
         (opened(), opened(a={})),
-        (opened(), opened() | NEEDS_A | {"propertyNames": SHORT}),
+        (opened(), opened() | {"propertyNames": SHORT}),
+        (opened() | NEEDS_A, opened(a={}) | NEEDS_A),
+        ({"const": 1}, {"enum": [1]}),
+        ({"multipleOf": 1}, {"multipleOf": 1.0}),
         (opened(a=DEFAULTED), opened(a=DEFAULTED) | NEEDS_A),
         (closed(), closed(a=False)),
         ({"if": STRING, "then": SHORT}, {"if": INTEGER}),
@@ -160,6 +179,12 @@ def test_a_conflict_is_found_behind_a_cycle_that_was_first_assumed_to_be_compati
         return closed(first={"anyOf": [a, *others]}, second=b) | {"definitions": definitions}
 
     assert conflicts(schema(NUMBER), schema(INTEGER, {})) == ["TYPE_NARROWED"]
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_a_schema_may_refer_to_an_old_meta_schema_by_either_scheme(api, scheme):
+    schema = opened(a={"$ref": f"{scheme}://json-schema.org/draft-07/schema#"})
+    assert api.register("s", schema, "JSON") == 1
 
 
 def test_a_json_comparison_that_takes_too_many_steps_is_refused(api, monkeypatch):

@@ -209,6 +209,41 @@ def test_a_subschema_that_two_dynamic_scopes_share_follows_each_of_them():
     assert [fits(schema, each) for each in values * 2] == [True, False, False] * 2
 
 
+@pytest.mark.parametrize("more", [{}, {"unevaluatedItems": False}])
+def test_a_plain_reference_to_a_dynamic_anchor_stays_in_its_own_schema(more):
+    inner = {
+        "$id": "inner",
+        "prefixItems": [{"$ref": "#i"}, {"$dynamicRef": "#i"}],
+        "$defs": {"i": {"$dynamicAnchor": "i", "type": "number"}},
+    }
+    outer = {"$dynamicAnchor": "i", "type": "string"}
+    schema = {"$schema": DRAFTS[-1], "$id": "http://a/root", "$ref": "inner", **more}
+    schema["$defs"] = {"inner": inner, "i": outer}
+    assert [fits(schema, each) for each in ([1, "x"], ["x", "x"], [1, 1])] == [True, False, False]
+
+
+@pytest.mark.parametrize(
+    ("value", "divisor", "is_multiple"),
+    [
+        ("25000000000.5", "1e-18", True),
+        ("25000000000.5", "11e-18", False),
+        ("1e999999999999", "0.0625", True),
+        ("1e999999999999", "0.3", False),
+        ("1e-999999999999", "1", False),
+        ("0e-999999999999", "1e300", True),
+        (f"{10**40 + 1}", "0.5", True),
+        (f"{10**40}.1", "0.5", False),
+        ("-7.50", "2.5", True),
+    ],
+)
+def test_a_multiple_is_recognized_exactly_at_any_size(value, divisor, is_multiple):
+    schema = f'{{"type": "number", "multipleOf": {divisor}}}'.encode()
+    if is_multiple:
+        assert Decimal(encode("JSON", schema, value).decode()) == Decimal(value)
+    else:
+        assert 'violates "multipleOf"' in refusal("JSON", schema, value)
+
+
 def test_subschemas_beyond_those_that_are_kept_are_applied_too():
     schema = {"allOf": [{}] * 500 + [HAS_A]}
     assert [fits(schema, {"a": each}) for each in (1, "x") * 2] == [True, False] * 2

@@ -147,11 +147,11 @@ def test_a_schema_has_confluents_canonical_and_normalized_texts():
     assert schema.normalized() == NORMALIZED
 
 
-def test_the_normal_form_lists_the_values_that_several_options_give_to_one_key():
+def test_the_normal_form_lists_the_values_that_several_options_give_to_one_repeated_key():
     text = """message M {
-        optional int32 a = 1 [(confluent.field_meta).doc = "x", (confluent.field_meta).doc = "y"];
+        optional int32 a = 1 [(confluent.field_meta).tags = "x", (confluent.field_meta).tags = "y"];
     }"""
-    assert 'doc:["x","y"]' in "".join(new(text).normalized().split())
+    assert 'tags:["x","y"]' in "".join(new(text).normalized().split())
 
 
 def test_the_normal_form_of_proto2_has_no_syntax_and_merges_extensions():
@@ -428,3 +428,25 @@ def test_an_extension_after_a_field_in_an_options_name_is_refused_only_if_strict
     assert api.register("t", mixed, "PROTOBUF") == 42201
     assert api.register("t", "option (x).(z).y = 1;", "PROTOBUF") == 2
     assert api.register("t", "option (x) = { y { [z]: 1 } };", "PROTOBUF") == 3
+
+
+def test_normalizing_merges_an_options_singular_fields_and_lists_its_repeated_ones():
+    file = """
+        message Inner { optional int32 a = 1; optional int32 b = 2; }
+        message Outer { optional Inner in = 1; optional int32 one = 2; repeated int32 many = 3; }
+        extend google.protobuf.FileOptions { optional Outer o = 5000; }
+    """
+    parts = ("in.a = 1", "in.b = 2", "one = 3", "one = 4", "many = 5", "many = 6")
+    apart = "".join(f"option (o).{each};" for each in parts)
+    together = "option (o) = { in: { a: 1, b: 2 }, one: 4, many: [5, 6] };"
+    one, other = (ProtobufSchema(file + e, (), Mode.NEW).normalized() for e in (apart, together))
+    assert one == other
+
+
+def test_a_schema_is_found_with_a_leading_dot_in_the_name_of_an_option(api):
+    file = 'package io.confluent; message M { optional int32 a = 1 [(%s).doc = "%s"]; }'
+    assert api.register("s", file % ("confluent.field_meta", "(a"), "PROTOBUF") == 1
+    ids = [
+        api.register("s", file % (".confluent.field_meta", e), "PROTOBUF") for e in ("(a", "(.a")
+    ]
+    assert ids == [1, 2]

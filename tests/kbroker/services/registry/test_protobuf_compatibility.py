@@ -44,11 +44,18 @@ def conflicts(old, new, old_imports=(), new_imports=()):
         (f"oneof o {{ {A} {B} }}", f"oneof p {{ {A} {B} }}", ""),
         (f"oneof o {{ {A} {B} }}", "", ""),
         (f"oneof o {{ {A} }}", f"oneof o {{ {B} }}", "ONEOF_FIELD_REMOVED /M/o/1"),
-        (f"oneof o {{ {A} {B} }}", f"optional {A}", ""),
-        (f"oneof o {{ {A} {B} }}", f"oneof o {{ {A} }} optional {B}", "ONEOF_FIELD_REMOVED /M/o/2"),
-        (f"oneof o {{ {A} }} oneof p {{ {B} }}", f"oneof o {{ {A} {B} }}", ""),
-        (f"oneof o {{ {A} }}", f"required {A}", "REQUIRED_FIELD_ADDED /M/1"),
-        (f"required {A}", "oneof o { string a = 1; }", ""),
+        (f"oneof o {{ {A} {B} }}", f"optional {A}", "ONEOF_FIELD_REMOVED /M/o/2"),
+        (f"oneof o {{ {A} {B} }}", f"oneof p {{ {A} }}", "ONEOF_FIELD_REMOVED /M/o/2"),
+        (f"oneof o {{ {A} {B} }}", f"oneof o {{ {A} }} optional {B}", ""),
+        (
+            f"oneof o {{ {A} }} oneof p {{ {B} }}",
+            f"oneof o {{ {A} {B} }}",
+            "FIELD_MOVED_TO_EXISTING_ONEOF /M/o",
+        ),
+        (f"oneof o {{ {A} }}", f"required {A}", ""),
+        (f"required {A}", "oneof o { string a = 1; }", "FIELD_SCALAR_KIND_CHANGED /M/o/1"),
+        (f"oneof o {{ {A} }}", "oneof p { string a = 1; }", "FIELD_SCALAR_KIND_CHANGED /M/p/1"),
+        (f"oneof o {{ {A} }}", "optional string a = 1;", "FIELD_SCALAR_KIND_CHANGED /M/1"),
         (f"oneof o {{ {A} }}", "oneof o { string a = 1; }", "FIELD_SCALAR_KIND_CHANGED /M/o/1"),
         (
             f"optional {A} optional {B}",
@@ -86,3 +93,10 @@ def test_an_imported_message_is_compared_by_content_and_may_change_its_package()
     old = (("r", imported % ("p", "int32")),)
     for kind, expected in (("int64", ""), ("string", "FIELD_SCALAR_KIND_CHANGED /R/1")):
         assert conflicts(file % "p", file % "q", old, (("r", imported % ("q", kind)),)) == expected
+
+
+def test_a_file_that_only_imports_another_publicly_is_compared_as_that_file():
+    file, wrapper = "package p; message M { optional %s a = 1; }", 'import public "m";'
+    old, new = ((("m", file % each),) for each in ("int32", "string"))
+    assert conflicts(file % "int32", wrapper, (), old) == ""
+    assert conflicts(wrapper, wrapper, old, new) == "FIELD_SCALAR_KIND_CHANGED /M/1"

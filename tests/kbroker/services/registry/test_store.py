@@ -70,6 +70,18 @@ def test_snapshots_and_resets_include_schemas(api, shared):
     assert (api("GET /subjects"), api("GET /config")) == (["a"], {"compatibilityLevel": "FULL"})
 
 
+def test_a_deleted_version_keeps_the_time_of_its_registration_after_compaction(api, shared):
+    fill_topic(shared, registration("old", "a", 1) | {"timestamp": 1000})
+    found = api("GET /subjects/a/versions/1")
+    assert (found["ts"], "createTs" in found) == (1000, False)
+    api("DELETE /subjects/a")
+    shared.compact("_schemas")
+    shared.restore(shared.snapshot())
+    found = api("GET /subjects/a/versions/1?deleted=true")
+    assert (found["createTs"], found["ts"] > 1000) == (1000, True)
+    assert "createTs" not in api("POST /subjects/a/versions", schema=found["schema"])
+
+
 def test_the_id_of_a_deleted_schema_is_not_reused_after_compaction(api, shared):
     api.register("a", record("A"))
     api("DELETE /subjects/a")

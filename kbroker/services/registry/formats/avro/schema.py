@@ -10,6 +10,7 @@ from kbroker.services.registry.schema import load_json
 from .compatibility import Comparison
 from .decoding import Reader
 from .encoding import Writer
+from .finite import check_finite
 from .model import Parser
 from .text import Printer
 from .unions import Unions
@@ -43,6 +44,7 @@ class AvroSchema:
         self.text = self.serialized = self._print(normalize=False)
         if mode is not Mode.STORED:
             load_json(self.text)  # a definition moves to its first use, which can be too deep
+            check_finite(self._root)
 
     def _print(self, *, normalize: bool) -> str:
         return Printer(self._imported, normalize=normalize).text(self._root)

@@ -1,7 +1,7 @@
 """Compares JSON schemas by the rules of Confluent's schema diff, and with its names for conflicts.
 
 The diff compares like with like, keyword by keyword. It therefore refuses some changes that lose
-no document, such as const to enum, and overlooks others, such as a changed `if`. "Old" is the
+no document, such as anyOf to oneOf, and overlooks others, such as a changed `if`. "Old" is the
 writer's schema and "new" the reader's.
 """
 
@@ -17,6 +17,7 @@ import re2
 from kbroker.services.registry.budget import spend
 
 from .model import COMBINED, Node, value_key
+from .multiples import is_multiple
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -28,6 +29,7 @@ Members: TypeAlias = dict[tuple[str, str], Node]  # of a combination, by identit
 
 CONFLICTS_MAX: Final = 10
 _ANYTHING: Final = ("true", "empty")
+_VALUES: Final = ("enum", "const")
 _TRUE: Final = Node("true")
 # The conflicts that `compatibilityPolicy=LENIENT` allows.
 _TOLERATED: Final = (
@@ -45,6 +47,10 @@ _BOUNDS: Final = {
     "array": ("minItems", "maxItems", "minContains", "maxContains"),
     "object": ("minProperties", "maxProperties"),
 }
+
+
+class _Cycle(Exception):
+    """A chain of `$ref` has no end. The message is one of them."""
 
 
 class Comparison:
@@ -65,6 +71,8 @@ class Comparison:
         while True:
             try:
                 conflicts = self._check(old, new)
+            except _Cycle as error:
+                return [f"INVALID_REFERENCE: $ref '{error}' leads only to itself"]
             except re2.error:
                 return ["compatibility cannot be decided for a pattern in patternProperties"]
             if conflicts or not any(self._known[pair] for pair in self._assumed):
@@ -105,11 +113,11 @@ class Comparison:
     def _conflicts(self, old: Node, new: Node) -> Iterator[Conflict]:
         if old.kind in COMBINED and new.kind in COMBINED:
             yield from self._combinations(old, new)
+        elif old.kind in _VALUES and new.kind in _VALUES:
+            yield from self._values(old, new)
         elif old.kind != new.kind:
             if not self._may_change_kind(old, new):
                 yield "TYPE_CHANGED", ""
-        elif old.kind in ("enum", "const"):
-            yield from self._values(old, new)
         elif old.kind == "not":
             if self._check(new.members[0], old.members[0]):
                 yield "NOT_TYPE_EXTENDED", "/not"
@@ -197,7 +205,8 @@ class Comparison:
 
     def _properties(self, old: Fields, new: Fields) -> Iterator[Conflict]:
         before, after = (side.get("properties", {}) for side in (old, new))
-        spend((len(before) + len(after)) // 16)
+        newly_required = new.get("required", set()) - old.get("required", set())
+        spend((len(before) + len(after) + len(new.get("required", ()))) // 16)
         for name in before | after:
             spend(1 + len(name) // 512)
             path = f"/properties/{name}"
@@ -206,17 +215,19 @@ class Comparison:
             if name not in after:
                 yield from self._removed("PROPERTY", before[name], self._cover(new, name), path)
             elif name in before:
-                if lacks_default and name not in old.get("required", ()):
+                if lacks_default and name in newly_required:
                     yield "REQUIRED_ATTRIBUTE_ADDED", f"/required/{name}"
                 yield from self._check(before[name], after[name], path)
             elif (cover := self._cover(old, name)) is not _TRUE:
                 yield from self._added("PROPERTY", cover, after[name], path)
                 if lacks_default:
                     yield "REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL", path
-            elif after[name].kind not in _ANYTHING:
+            elif after[name].kind not in _ANYTHING or name in newly_required:
                 what = "REQUIRED_PROPERTY" if is_required else "OPTIONAL_PROPERTY"
                 what += "_WITH_DEFAULT" if is_required and not lacks_default else ""
                 yield f"{what}_ADDED_TO_OPEN_CONTENT_MODEL", path
+        for name in sorted(newly_required - after.keys()):
+            yield "REQUIRED_ATTRIBUTE_ADDED", f"/required/{name}"
 
     def _cover(self, keywords: Fields, name: str) -> Node | None:
         """Return the schema for a property that is not listed, as `_rest` does."""
@@ -293,8 +304,15 @@ class Comparison:
 
 
 def _target(node: Node) -> Node:
-    """Follow one `$ref`. Like Confluent, this does not follow a `$ref` that it leads to."""
-    return node.members[0] if node.kind == "$ref" and node.members else node
+    """Follow `$ref` to the end of a chain. Raises _Cycle."""
+    seen: set[Node] = set()
+    while node.kind == "$ref" and node.members:
+        if node in seen:
+            raise _Cycle(node.source)
+        spend(bool(seen))
+        seen.add(node)
+        node = node.members[0]
+    return node
 
 
 def _rest(keywords: Fields, what: str) -> Node | None:
@@ -328,13 +346,9 @@ def _tightening(key: str, old: Fields, new: Fields) -> str | None:
     if key == "pattern":
         return "CHANGED"
     if key == "multipleOf":
-        # Confluent divides only the whole parts. Through float, which bounds the exponent.
-        before, after = (n if type(n) is int else int(float(n)) for n in (before, after))
-        if not before:
-            return "CHANGED"
-        if not after % before:
+        if is_multiple(after, before):
             return "EXPANDED"
-        return "CHANGED" if before % after else None
+        return None if is_multiple(before, after) else "CHANGED"
     if "min" in key.lower():
         return "INCREASED" if after > before else None
     return "DECREASED" if after < before else None

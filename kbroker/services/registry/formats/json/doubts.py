@@ -138,8 +138,10 @@ def _evaluated(validator: Subschema, schema: Any, value: Any) -> Iterator[tuple[
     for keyword in ("$ref", "$dynamicRef", "$recursiveRef"):
         if keyword in schema and keyword in validator.keywords:
             spend(3)
-            is_uri = keyword != "$recursiveRef"
-            there = validator.resolve(schema[keyword]) if is_uri else validator.resolve_recursive()
+            if keyword == "$recursiveRef":
+                there = validator.resolve_recursive()
+            else:
+                there = validator.resolve(schema[keyword], is_dynamic=keyword == "$dynamicRef")
             yield from _evaluated(there, there.schema, value)
     for subschema, applies in _in_place(validator, schema, value):
         if applies is not False and isinstance(subschema, dict):

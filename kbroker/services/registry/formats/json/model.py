@@ -121,8 +121,7 @@ class Loader:
                 node = Node("allOf" if parts else "empty", source, {}, parts, is_implied=True)
             for key in ("title", "description", "readOnly", "writeOnly"):
                 self._has(source, key)
-            is_null = source.get("default") is None
-            node.has_default = "default" in source and not (is_null and self._draft >= MODERN)
+            node.has_default = "default" in source
             node.is_bytes = source.get("connect.type") == "bytes"
             self._loaded[id(source)] = node
         return self._loaded[id(source)]

@@ -73,17 +73,27 @@ class Scope:
             steps += 2 * sum(1 for _ in self.resolver.dynamic_scope())
         return steps + 8 + segments * (2 + segments // 8 + self.uri_length // 32), kept_bytes
 
-    def resolve(self, reference: str) -> tuple[Any, Scope] | None:
-        """Return the target and its scope, or None if there is none."""
+    def resolve(self, reference: str, *, is_dynamic: bool = False) -> tuple[Any, Scope] | None:
+        """Return the target of a `$ref` or a `$dynamicRef` and its scope, or None."""
         spend(*self.cost_of(reference))
-        # Confluent lets `$defs` stand for `definitions`.
-        for each in (reference, reference.replace("#/$defs/", "#/definitions/")):
+        # Confluent lets `$defs` stand for `definitions`, and has the old meta-schemas under https.
+        other = reference.replace("#/$defs/", "#/definitions/")
+        for each in (reference, re.sub(r"^https(?=://json-schema\.org/draft-0)", "http", other)):
             try:
-                found = self.resolver.lookup(each)
+                return self._look_up(each, is_dynamic=is_dynamic)
             except (Unresolvable, *_MALFORMED):
                 continue
-            return found.contents, self.at(found.resolver)
         return None
+
+    def _look_up(self, reference: str, *, is_dynamic: bool) -> tuple[Any, Scope]:
+        uri, _, fragment = reference.partition("#")
+        if is_dynamic or fragment[:1] in ("", "/"):
+            found = self.resolver.lookup(reference)
+            return found.contents, self.at(found.resolver)
+        # The library's `lookup` would search a `$dynamicAnchor` in the outer scopes for `$ref` too.
+        there = self.resolver.lookup(f"{uri}#").resolver
+        anchor = there._registry.anchor(there._base_uri, fragment).value
+        return anchor.resource.contents, self.at(there)
 
 
 def root_scope(document: Any, imports: dict[str, Any]) -> Scope:

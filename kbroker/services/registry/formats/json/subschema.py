@@ -64,7 +64,8 @@ class Subschema:
         self.schema, self.keywords, self.is_kept = schema, document.keywords, False
         self._document, self._scope = document, scope
         self._children: dict[int, Subschema] = {}  # by the id of their schema
-        self._targets: dict[str, tuple[Subschema, tuple[int, int]]] = {}  # each with its cost
+        # By a reference and whether it is dynamic: its target and its cost.
+        self._targets: dict[tuple[str, bool], tuple[Subschema, tuple[int, int]]] = {}
         # By a value's class: each keyword's name, rule, the rule's length, and check.
         self._plans: dict[type, list[tuple[str, Any, int, Any]]] = {}
 
@@ -142,15 +143,15 @@ class Subschema:
         spend(3)
         return self._document.subschema(child, self._scope.enter(child))
 
-    def resolve(self, reference: str) -> Subschema:
+    def resolve(self, reference: str, *, is_dynamic: bool = False) -> Subschema:
         """Return the target of a `$ref` or a `$dynamicRef`. Raises ValueError if there is none."""
-        if isinstance(reference, str) and (known := self._targets.get(reference)):
+        if isinstance(reference, str) and (known := self._targets.get((reference, is_dynamic))):
             spend(*known[1])
             return known[0]
-        if (found := self._scope.resolve(reference)) is None:
+        if (found := self._scope.resolve(reference, is_dynamic=is_dynamic)) is None:
             raise ValueError(f"the schema's $ref '{reference}' cannot be resolved")
         if (target := self._document.subschema(*found)).is_kept:
-            self._targets[reference] = target, self._scope.cost_of(reference)
+            self._targets[reference, is_dynamic] = target, self._scope.cost_of(reference)
         return target
 
     def resolve_recursive(self) -> Subschema:

@@ -22,6 +22,7 @@ from kbroker.services.registry.formats.misfit import Misfit, UnknownField, shown
 from . import doubts
 from .doubts import DOUBT, certain, perhaps, unchecked
 from .model import value_key
+from .multiples import is_multiple
 from .subschema import Document, Subschema
 
 if TYPE_CHECKING:
@@ -53,6 +54,7 @@ class Validator:
         keywords = base.VALIDATORS | {
             "$ref": lambda at, target, value, _: at.resolve(target).errors(value),
             "additionalProperties": _check_other_properties,
+            "multipleOf": _check_multiple,
             "pattern": _check_pattern,
             "patternProperties": _check_name_patterns,
             "required": _check_required,
@@ -60,7 +62,7 @@ class Validator:
         }
         unevaluated = doubts.check_unevaluated
         of_some_drafts = {
-            "$dynamicRef": keywords["$ref"],
+            "$dynamicRef": lambda at, to, value, _: at.resolve(to, is_dynamic=True).errors(value),
             "$recursiveRef": lambda at, _, value, __: at.resolve_recursive().errors(value),
             "anyOf": doubts.check_any_of,
             "contains": doubts.check_contains,
@@ -83,6 +85,11 @@ class Validator:
             raise ValueError(f"the schema cannot be applied to it: {failure!r}") from failure
         if error is not None:
             raise _misfit(error)
+
+
+def _check_multiple(validator: Any, divisor: Any, value: Any, _: Any) -> Iterator[Any]:
+    if validator.is_type(value, "number") and not is_multiple(value, divisor):
+        yield ValidationError("")
 
 
 def _check_pattern(_: Any, pattern: str, value: object, schema: Any) -> Iterator[Any]:

@@ -48,10 +48,8 @@ class Comparison:
             yield from _compare_presence(new, old, path)
             before = _by_number(old)
             for number, (oneof, field) in sorted(_by_number(new).items()):
-                # A field that enters or leaves a oneof is not compared with what it was.
-                old_oneof, old_field = before.get(number, (None, field))
-                if old_oneof == oneof and (
-                    kind := self._change(field, new_scope, old_field, old_scope)
+                if number in before and (
+                    kind := self._change(field, new_scope, before[number][1], old_scope)
                 ):
                     yield _reason(kind, path, oneof, str(number))
             kept = {each.name: each for each in new.children("message")}
@@ -107,15 +105,16 @@ def _compare_presence(new_message: Block, old_message: Block, path: str) -> Iter
         sources = [old[each.number][0] for each in block.fields if each.number in old]
         if sources.count("") > 1:
             yield _reason("MULTIPLE_FIELDS_MOVED_TO_ONEOF", path, block.name)
-        elif "" in sources and len(sources) > 1:
+        elif len(set(sources)) > 1:
             yield _reason("FIELD_MOVED_TO_EXISTING_ONEOF", path, block.name)
     for number, (_, field) in new.items():
-        if field.label == "required" and (number not in old or old[number][0]):
+        if field.label == "required" and number not in old:
             yield _reason("REQUIRED_FIELD_ADDED", path, str(number))
-    # A oneof that is removed or renamed may lose any of its fields.
+    # A oneof may be removed with all of its fields.
     kept = {each.name for each in new_message.children("oneof")}
+    kept |= {oneof for number, (oneof, _) in old.items() if oneof and number in new}
     for number, (oneof, field) in old.items():
-        if oneof in kept and (number not in new or new[number][0] != oneof):
+        if number not in new and oneof in kept:
             yield _reason("ONEOF_FIELD_REMOVED", path, oneof, str(number))
         elif number not in new and field.label == "required":
             yield _reason("REQUIRED_FIELD_REMOVED", path, str(number))

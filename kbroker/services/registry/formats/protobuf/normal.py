@@ -96,10 +96,26 @@ class _Scope:
             same = list(group)
             extension = self._names.extensions.get(name)
             if extension is not None and extension.label != "repeated":
-                values = [each.value for each in same]
-                same = [same[-1]._replace(value=_merged(values))]
+                value = self._merged([each.value for each in same], extension, name)
+                same = [same[-1]._replace(value=value)]
             result += same
         return [each._replace(value=self._value(each.value, is_option=True)) for each in result]
+
+    def _merged(self, values: list[Value], field: Field | None, scope: str) -> Value:
+        """Combine the values that options give one field. An unknown one counts as repeated."""
+        if len(values) == 1:
+            return values[0]
+        if field is None or field.label == "repeated" or field.key_type:
+            return _distinct(values)
+        entries: dict[str, list[Value]] = {}
+        for value in values:
+            if not isinstance(value, dict):
+                return values[-1]
+            for key, each in value.items():
+                entries.setdefault(key, []).append(each)
+        found = self._names.find_type(field.type, scope)
+        members, inner = (found.members, found.name) if found else ({}, scope)
+        return {key: self._merged(each, members.get(key), inner) for key, each in entries.items()}
 
     def _qualified_option(self, option: Option) -> Option:
         name = self._names.find_extension(option.name, self._scope) if option.is_custom else None
@@ -124,17 +140,6 @@ class _Scope:
         name = self._names.find_extension(key[1:-1], self._scope) if key[0] == "[" else None
         spend(0, len(name or ""))
         return key if name is None else f"[{name}]"
-
-
-def _merged(values: list[Value]) -> Value:
-    """Combine the options that set one extension. A key that several of them set gets a list."""
-    entries: dict[str, list[Value]] = {}
-    for value in values:
-        if not isinstance(value, dict):
-            return values[-1]
-        for key, each in value.items():
-            entries.setdefault(key, []).append(each)
-    return {key: each[0] if len(each) == 1 else _distinct(each) for key, each in entries.items()}
 
 
 def _distinct(values: list[Value]) -> list[Value]:

@@ -68,7 +68,16 @@ class ProtobufSchema:
         return self._normalized
 
     def compare(self, writer: Self, *, is_lenient: bool = False) -> Iterator[str]:
-        return Comparison(self._names, writer._names).reasons(self._file, writer._file)
+        files = self._compared_file(), writer._compared_file()
+        return Comparison(self._names, writer._names).reasons(*files)
+
+    def _compared_file(self) -> Block:
+        """Return the schema's file, or the one that it imports publicly if that is all it does."""
+        imports = [each for each in self._file.imports if each != ("", "confluent/meta.proto")]
+        match self._file.blocks, imports:
+            case [], [("public", path)] if path in self._files:
+                return self._files[path]
+        return self._file
 
     def is_respelling_of(self, earlier: Self) -> bool:
         """Tell whether the release that stored `earlier` gave this schema the same id."""
