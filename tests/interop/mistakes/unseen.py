@@ -23,8 +23,9 @@ UNSEEN = [
         output="topic",
     ),
     # Cause: the application's own read-ahead buffer is not emptied when partitions are revoked.
-    # Harm: duplicated. After a rebalance with a filled buffer, up to 500 orders are handled both from
-    # the buffer and by the partition's new owner, and late commits move the group's offsets back.
+    # Harm: duplicated. After a rebalance with a filled buffer, up to 500 orders are handled both
+    # from the buffer and by the partition's new owner, and late commits move the group's offsets
+    # back.
     Mistake(
         id="revoked-records-still-handled",
         family="librdkafka",
@@ -74,8 +75,9 @@ UNSEEN = [
     ),
     # Cause: at SIGTERM the process exits without closing its consumer, so there is neither a last
     # commit nor a LeaveGroup.
-    # Harm: duplicated, and stuck for a while. Each orderly restart handles the orders since the last
-    # periodic commit again, and the partitions wait until the old member's session has expired.
+    # Harm: duplicated, and stuck for a while. Each orderly restart handles the orders since the
+    # last periodic commit again, and the partitions wait until the old member's session has
+    # expired.
     Mistake(
         id="consumer-not-closed",
         family="sarama",
