@@ -43,7 +43,13 @@ def list_subjects(registry: Subjects, arguments: argparse.Namespace) -> None:
 
 
 def list_versions(registry: Subjects, arguments: argparse.Namespace) -> None:
+    names = arguments.subjects or registry.names()
+    known = {} if arguments.subjects else registry.all_versions()
+
     def rows_of(subject: str) -> list[Fields]:
+        if subject in known:
+            found = sorted(known[subject], key=lambda each: each["version"])
+            return [{"subject": subject, **each} for each in found]
         if not (numbers := registry.versions(subject)) and arguments.subjects:
             raise _Missing(f"There is no subject {subject!r}.")
         return [{"subject": subject, **summary(registry.version(subject, n))} for n in numbers]
@@ -51,7 +57,7 @@ def list_versions(registry: Subjects, arguments: argparse.Namespace) -> None:
     def show(rows: list[Fields]) -> None:
         _print_rows(rows, ["subject", "version", "id", "type"], "There are no subjects.", arguments)
 
-    _for_each(arguments.subjects or registry.names(), rows_of, show)
+    _for_each(names, rows_of, show)
 
 
 def show_schema(registry: Subjects, arguments: argparse.Namespace) -> None:

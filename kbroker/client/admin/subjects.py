@@ -24,6 +24,8 @@ LEVEL: Final = "compatibilityLevel"
 INDENTED_LENGTH_MAX: Final = 4 << 20  # deep nesting makes a schema a hundred times as long
 # Contexts, whose settings apply to many subjects, and path segments that a proxy would resolve.
 NOT_A_SUBJECT: Final = re.compile(r"\.\.?|:[.*][^:]*:?")
+CONTEXT: Final = re.compile(r":\.[^:]+:")  # at the start of a subject
+PAGE_VERSIONS: Final = 250
 _SUBJECT_NOT_FOUND: Final = 40401
 _STRING_OR_FLOAT: Final = re.compile(r'"(?:[^"\\]|\\.)*"|(?<![0-9])([0-9]+)\.0')
 
@@ -90,6 +92,27 @@ class Subjects:
             raise Refused(HTTPStatus.OK, listed)
         return sorted(listed)
 
+    def all_versions(self) -> dict[str, list[Fields]]:
+        """Return the summaries of the versions of many subjects, with few requests.
+
+        Ask for each other subject: a registry may lack the route, or cut the list short.
+        """
+        found: dict[tuple[str, int], Fields] = {}
+        while True:
+            count = len(found)
+            path = f"/schemas?subjectPrefix=:*:&offset={count}&limit={PAGE_VERSIONS}"
+            try:
+                page = self.ask("GET", path, kind=list)
+            except UserError:  # also if the page is too large
+                return {}
+            found |= {(e.get("subject"), e["version"]): summary(e) for e in page if is_version(e)}
+            if len(found) == count:
+                break
+        by_subject: dict[str, list[Fields]] = {}
+        for (subject, _), each in found.items():
+            by_subject.setdefault(subject, []).append(each)
+        return dict([*by_subject.items()][:-1])  # the last may be incomplete
+
     def version(self, subject: str, number: int | None, *, deleted: bool = False) -> Fields:
         """Return the fields of a version, by default the latest."""
         path = f"{_path(subject)}/versions/{number or 'latest'}{_also(deleted)}"
@@ -138,34 +161,42 @@ class Subjects:
         self.ask("DELETE", path + ("?permanent=true" if permanent else ""), kind=object)
 
     def level(self, subject: str | None) -> str | None:
-        """Return the compatibility level of a subject's own config."""
-        return (self.find("GET", _config_path(subject)) or {}).get(LEVEL)
+        """Return a subject's own compatibility level, or None if it inherits one."""
+        own = (self.find("GET", _config_path(subject)) or {}).get(LEVEL)
+        # A config without a level is shown with BACKWARD, whichever level it inherits.
+        return own if own and own == self.config(subject).get(LEVEL) else None
+
+    def default_level(self, subject: str = "") -> str | None:
+        """Return the compatibility level that a subject inherits if it has none."""
+        context = CONTEXT.match(subject)
+        return self._in_effect(f"/config/{quote(context[0])}" if context else "/config").get(LEVEL)
 
     def config(self, subject: str | None) -> Fields:
         """Return the config that is in effect."""
-        found = self.find("GET", f"{_config_path(subject)}?defaultToGlobal=true")
-        return dict(found or self.ask("GET", "/config"))
+        return self._in_effect(_config_path(subject))
 
     def set_level(self, subject: str | None, level: str | None) -> None:
         """Set the compatibility level, or with None remove it. The rest of the config stays."""
         path = _config_path(subject)
         if level is not None:
             self.ask("PUT", path, {"compatibility": level})
-        elif (own := self.find("GET", path)) is not None:
-            self._clear_level(path, others=sorted(own.keys() - {LEVEL}))
-
-    def _clear_level(self, path: str, others: list[str]) -> None:
-        if not others:
+            return
+        if (own := self.find("GET", path)) is None:
+            return
+        if not (others := sorted(own.keys() - {LEVEL})):
             self.ask("DELETE", path, kind=object)
             return
         # A DELETE would also remove the others, such as the rules that encrypt a field.
         self.ask("PUT", path, {"compatibility": None})
-        level = self.ask("GET", path).get(LEVEL)
-        if path != "/config" and level not in (None, default := self.level(None)):
+        level, default = self.config(subject).get(LEVEL), self.default_level(subject or "")
+        if level != default:
             raise UserError(
                 f"The level is {level}: this registry cannot inherit a level beside the subject's "
                 f"{', '.join(others)}. Set the level to {default} instead."
             )
+
+    def _in_effect(self, path: str) -> Fields:
+        return dict(self.find("GET", f"{path}?defaultToGlobal=true") or self.ask("GET", "/config"))
 
 
 def quoted(subject: str) -> str:

@@ -23,6 +23,7 @@ from uuid import UUID
 
 import trio
 
+from kbroker.client.admin.subjects import Subjects
 from kbroker.client.record_json.notes import Notes
 from kbroker.client.records.schema_ids import GUID_BYTES, ID_BYTES, is_framed, schema_id_in
 from kbroker.common.inputs import UserError
@@ -196,15 +197,7 @@ class Decoder:
 
     def versions(self, subject: str) -> list[int]:
         """List the versions of a subject, if it exists. Blocks. Raises UserError."""
-        try:
-            status, listed = self.request("GET", f"/subjects/{quote(subject, safe='')}/versions")
-            if isinstance(listed, dict) and listed.get("error_code") == Code.SUBJECT_NOT_FOUND:
-                return []
-            if not isinstance(listed, list) or not all(type(each) is int for each in listed):
-                raise self._unreachable(f"HTTP {status}, {listed!r:.200}")
-        except Unreachable as error:
-            raise UserError(str(error)) from error
-        return sorted(listed)
+        return Subjects(self.request).versions(subject)
 
     def subjects(self) -> list[str]:
         """List the subjects, if this user may. Blocks. Raises UserError."""
@@ -273,7 +266,8 @@ class Decoder:
             return connection.getresponse()
 
         try:
-            connection = self._connection(IDLE_MAX_S if method == "GET" else 0)
+            # A POST only checks or finds a schema, or registers it unless it is there already.
+            connection = self._connection(IDLE_MAX_S if method in ("GET", "POST") else 0)
             with ExitStack() as unless_reusable:
                 unless_reusable.callback(connection.close)
                 is_kept = connection.sock is not None
@@ -282,7 +276,7 @@ class Decoder:
                 except OSError as error:
                     if not is_kept or isinstance(error, TimeoutError):
                         raise
-                    connection.close()  # the registry has closed it, and a GET can be repeated
+                    connection.close()  # the registry has closed it, and these can be repeated
                     response = send()
                 with response:
                     if response.status == HTTPStatus.UNAUTHORIZED:

@@ -49,7 +49,9 @@ class RemoteRegistrar(Registrar):
             is_new = self._is_new[line.subject]
             if is_new and line.compatibility is not None:
                 self._set_level(line.subject, line.compatibility)
-            found = self._subjects.look_up(subject, body, deleted=line.is_deleted)
+            found = None
+            if not is_new or line.subject in self.lines or line.is_deleted:
+                found = self._subjects.look_up(subject, body, deleted=line.is_deleted)
             if found is None:
                 found = self._add_version(line, body, is_new=is_new)
                 self.added.add(line.position)

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from kbroker.cli import main, schemas
+from kbroker.client.admin import subjects
 from kbroker.services.registry.api.settings import LEVELS
 from kbroker.services.registry.decoding import Decoder
 from kbroker.testing import broker
@@ -80,6 +81,34 @@ def test_subjects_are_registered_listed_and_shown(run):
     assert run("show", "--id=2") == run("show", "a/b ë", "--version=latest")
     assert "not found" in run("show", "missing", status=1)
     assert "There is no subject 'missing'" in run("versions", "missing", "a/b ë", status=1)
+
+
+@pytest.mark.parametrize("route", ["pages", "cuts", "lacks"])
+def test_all_versions_are_listed_with_as_few_requests_as_the_registry_allows(
+    run, monkeypatch, route
+):
+    def request(self, method, path, body=None, real=Decoder.request):
+        paths.append(path)
+        if path.startswith("/schemas") and route != "pages":
+            return (404, {}) if route == "lacks" else real(self, method, "/schemas?limit=3")
+        return real(self, method, path, body)
+
+    for fields in ([ID], []):
+        run("register", *(word for name in "abc" for word in (name, avro(*fields))))
+    paths = []
+    monkeypatch.setattr(Decoder, "request", request)
+    monkeypatch.setattr(subjects, "PAGE_VERSIONS", 3)
+    rows = run("versions", "--json")
+    assert [f"{row['subject']}{row['version']}" for row in rows] == [
+        "a1",
+        "a2",
+        "b1",
+        "b2",
+        "c1",
+        "c2",
+    ]
+    asked = {"pages": 1, "cuts": 2, "lacks": 3}[route]
+    assert sum(path.endswith("/versions") for path in paths) == asked
 
 
 def test_imports_are_registered_first_and_records_can_use_them(run, kafka):
@@ -207,7 +236,8 @@ def test_a_level_is_set_and_cleared(run):
 
 def test_clearing_a_level_keeps_the_rest_of_the_config(run, registry):
     registry.request("PUT", "/config/a", {"compatibility": "NONE", "normalize": True})
-    assert run("level", "a", "--clear", "--json")["level"] == "BACKWARD"
+    run("level", "--global", "--set=FULL")
+    assert "The level of a is FULL, by default." in run("level", "a", "--clear")
     assert registry.request("GET", "/config/a")[1]["normalize"] is True
 
 

@@ -7,7 +7,6 @@ neither shown nor compared.
 """
 
 import json
-import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Annotated, Any, Concatenate, Final
@@ -16,6 +15,7 @@ from urllib.parse import quote
 import trio
 
 from kbroker.client.admin.subjects import (
+    CONTEXT,
     NOT_A_SUBJECT,
     InvalidSubject,
     Request,
@@ -36,7 +36,6 @@ from .contracts import contract_lines, metadata_rows, rule_rows
 from .difference import unified_difference
 
 DIFF_LINES_MAX: Final = 5000  # of each version
-_CONTEXT: Final = re.compile(r":\.[^:]+:")  # at the start of a subject
 _GLOBAL_CONTEXT: Final = ":.__GLOBAL:"
 _OVERRIDE: Final = "READONLY_OVERRIDE"
 
@@ -67,7 +66,7 @@ async def listing(registry: Registry, search: Search = "", page: Page = 1) -> Fi
     """List the subjects with their latest versions and compatibility levels."""
     subjects = await registry.call(Subjects.names)
     shown, pager = paged([each for each in subjects if matches(search, each)], page)
-    default = await registry.call(Subjects.level, None)
+    default = await registry.call(Subjects.default_level)
     rows: list[Fields] = []
     for subject in shown:
         if NOT_A_SUBJECT.fullmatch(subject):
@@ -109,7 +108,7 @@ async def describe(
         "against": against,
         "differences": differences,
         "level": await registry.call(Subjects.level, subject),
-        "default_level": await registry.call(Subjects.level, None),
+        "default_level": await registry.call(Subjects.default_level, subject),
         **await _mode(registry, subject, warnings),
         "warnings": warnings,
     }
@@ -146,7 +145,7 @@ async def set_level(
 
 async def _mode(registry: Registry, subject: str | None, warnings: list[str]) -> Fields:
     """Return the `mode` in effect for a subject, or for new ones. It is None if it is unknown."""
-    context = _CONTEXT.match(subject or "")
+    context = CONTEXT.match(subject or "")
     path = f"/mode/{quote(context[0], errors='replace')}" if context else "/mode"
     try:
         own = subject and await _mode_at(registry, f"/mode/{quoted(subject)}")

@@ -171,7 +171,7 @@ def test_subjects_are_listed_with_a_warning_if_the_login_may_not_read_modes():
     def request(_method, path, _body):
         return (403, {"message": "denied"}) if "mode" in path else (200, responses[path])
 
-    responses = {"/subjects": [], "/config": {}}
+    responses = {"/subjects": [], "/config?defaultToGlobal=true": {"normalize": False}}
     page = call_of(Console(None, registry=request), "schemas")
     assert (page["mode"], page["has_own_mode"]) == (None, False)
     assert page["warnings"] == [

@@ -168,7 +168,7 @@ function register(subject, { type, text = "", references = [] } = {}) {
       select("Type", "schemaType", TYPES, type)),
     schema,
     rows,
-    h("div", { class: "columns" }, adder, button("Check compatibility", check)),
+    h("header", {}, adder, button("Check compatibility", check)),
     verdict,
   ];
   async function action(values) {
