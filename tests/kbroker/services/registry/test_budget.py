@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from kbroker.client.admin.subjects import readable_text
 from kbroker.services.registry import budget
 from kbroker.services.registry.budget import Budget, TooCostly, within
 from kbroker.services.registry.cache import SizedCache
@@ -11,7 +12,6 @@ from kbroker.services.registry.errors import RegistryError
 from kbroker.services.registry.formats import incompatibilities, parse
 from kbroker.services.registry.schema import Schema
 from kbroker.services.registry.state import REPLAY_ERRORS, Version, check_readable
-from kbroker.services.web.console.schemas import _text
 from tests.kbroker.services.registry import costly
 from tests.kbroker.services.registry.clients import record, store
 from tests.kbroker.services.registry.costly import delimited, text_of
@@ -185,7 +185,7 @@ def test_the_id_of_an_unreadable_record_is_not_given_again(api):
 
 
 def test_the_console_does_not_indent_a_schema_that_would_become_too_long(monkeypatch):
-    monkeypatch.setattr("kbroker.services.web.console.schemas.INDENTED_LENGTH_MAX", 100)
+    monkeypatch.setattr("kbroker.client.admin.subjects.INDENTED_LENGTH_MAX", 100)
     short, long = (json.dumps({"enum": [0] * count}) for count in (2, 20))
-    assert "\n" in _text({"schema": short})
-    assert _text({"schema": long}) == long
+    assert "\n" in readable_text({"schema": short})
+    assert readable_text({"schema": long}) == long
