@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -15,13 +14,11 @@ from kbroker.cli.shared.times import now_ms
 from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.client.admin.topics import add_partitions
 from kbroker.client.errors import BrokerError, ClientError
+from kbroker.client.records.needs import Needs
 from kbroker.client.records.producer import REQUEST_BYTES_MAX
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
 from kbroker.services.registry import SCHEMAS_TOPIC
-from kbroker.storage.record.batch import HEADER
-from kbroker.storage.record.builder import record_size
 from kbroker.storage.record.compression import Codec
-from kbroker.storage.record.scanning import scanner
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 
@@ -36,33 +33,6 @@ if TYPE_CHECKING:
 
 STALLED_S: Final = 6.0  # before a missing quorum is suspected
 _BATCH_LIMITS: Final = ("max.message.bytes", "segment.bytes", "internal.segment.bytes")
-
-
-@dataclass(slots=True)
-class Demands:
-    """What the records so far need of a topic. Records are numbered from 1."""
-
-    record_count: int = 0
-    partition_count: int = 0
-    oldest_ms: int | None = None
-    newest_ms: int | None = None
-    largest_bytes: int = 0  # of a batch with only that record
-    largest_number: int = 0
-    keyless_number: int = 0  # of the first such record
-
-    def add(self, records: list[New]) -> None:
-        if not records:
-            return
-        highest, oldest, newest, _, largest_at, keyless_at = scanner.extremes(records)
-        self.partition_count = max(self.partition_count, highest + 1)
-        if oldest >= 0:
-            self.oldest_ms = oldest if self.oldest_ms is None else min(self.oldest_ms, oldest)
-            self.newest_ms = max(self.newest_ms or 0, newest)
-        if (size := HEADER + record_size(0, 0, *records[largest_at][:3])) > self.largest_bytes:
-            self.largest_bytes, self.largest_number = size, self.record_count + largest_at + 1
-        if keyless_at >= 0 and not self.keyless_number:
-            self.keyless_number = self.record_count + keyless_at + 1
-        self.record_count += len(records)
 
 
 class Destination:
@@ -86,7 +56,7 @@ class Destination:
     async def look_up(self) -> None:
         self.is_new = not await self.cluster.has_topic(self.topic)
         if not self.is_new:
-            await self.prepare(Demands())
+            await self.prepare(Needs())
             self.partition_max = self.producer.partition_count - 1
         elif self.topic == SCHEMAS_TOPIC:
             self.partition_max = 0
@@ -96,15 +66,15 @@ class Destination:
                 f"{self.partition_max}."
             )
 
-    async def prepare(self, demands: Demands) -> None:
+    async def prepare(self, needs: Needs) -> None:
         """Make the topic ready for records, or refuse them."""
-        expiry = self._expiry or await self._start(demands.partition_count)
-        if demands.partition_count > self.producer.partition_count:
-            await self._grow(demands.partition_count)
+        expiry = self._expiry or await self._start(needs.partition_count)
+        if needs.partition_count > self.producer.partition_count:
+            await self._grow(needs.partition_count)
             count = self.producer.partition_count
             print(f"Topic {self.topic!r} now has {count} partitions.", file=sys.stderr)
-        await expiry.check(demands.oldest_ms)
-        self._check_limits(demands)
+        await expiry.check(needs.oldest_ms)
+        self._check_limits(needs)
 
     async def write(self, records: list[New], buffered_bytes_max: int) -> None:
         if self.is_new and self._arguments.json and not self._has_hashed_keys:
@@ -158,22 +128,22 @@ class Destination:
             # Half, since compression can also enlarge a batch.
             self.producer.batch_bytes = min(min(limits) // 2, REQUEST_BYTES_MAX)
 
-    def _check_limits(self, demands: Demands) -> None:
+    def _check_limits(self, needs: Needs) -> None:
         configs = self._configs
         size_max = int(configs.get("max.message.bytes", sys.maxsize))
-        if demands.largest_bytes > size_max and self.producer.codec is Codec.NONE:
+        if needs.largest_bytes > size_max and self.producer.codec is Codec.NONE:
             raise UserError(
-                f"Record {demands.largest_number} needs {demands.largest_bytes} bytes, but "
+                f"Record {needs.largest_number} needs {needs.largest_bytes} bytes, but "
                 f"{self._setting('max.message.bytes')}. Raise that, or add --compression zstd."
             )
-        if demands.keyless_number and "compact" in configs.get("cleanup.policy", ""):
+        if needs.keyless_number and "compact" in configs.get("cleanup.policy", ""):
             raise UserError(
-                f"Record {demands.keyless_number} has no key, but "
+                f"Record {needs.keyless_number} has no key, but "
                 f"{self._setting('cleanup.policy')}, which needs one."
             )
         if configs.get("message.timestamp.type") != "CreateTime":
             return
-        times = (("before", demands.oldest_ms, -1), ("after", demands.newest_ms, 1))
+        times = (("before", needs.oldest_ms, -1), ("after", needs.newest_ms, 1))
         for side, time_ms, sign in times:
             name = f"message.timestamp.{side}.max.ms"
             if time_ms is not None and sign * (time_ms - now_ms()) > int(

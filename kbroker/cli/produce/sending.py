@@ -19,9 +19,8 @@ from kbroker.cli.shared.streams.line_input import LINE_BYTES_MAX
 from kbroker.cli.shared.streams.output import count_text
 from kbroker.cli.shared.streams.progress import meter
 from kbroker.client.errors import BrokerError, ClientError, is_retriable
+from kbroker.client.records.needs import Needs
 from kbroker.common.inputs import UserError
-
-from .destination import Demands
 
 if TYPE_CHECKING:
     import argparse
@@ -57,8 +56,8 @@ class Sending:
         self._is_checking = self._size_bytes is not None and not arguments.stream
         self._may_hold = not (arguments.stream or source.is_terminal)
         self._reads_again = self._is_checking and (self._size_bytes or 0) > HELD_FILE_BYTES_MAX
-        self._demands = Demands()
-        self._held = Held()
+        self._needs = Needs()
+        self._held: Held[list[New]] = Held("Use --stream.")
         self._has_told = False  # that records are held
         self._done_count = 0  # the input's first records, which are all stored
         self._writing_count = 0  # the next ones, which the producer has
@@ -67,7 +66,7 @@ class Sending:
     async def run(self) -> None:
         """Raise UserError or ClientError if not all records are stored."""
         if not (self._is_checking or self._arguments.json):  # no record can name a partition
-            await self._destination.prepare(self._demands)
+            await self._destination.prepare(self._needs)
         try:
             with closing(self._held):
                 await explaining_failure(self._destination.cluster, lambda _: self._send_all())
@@ -84,17 +83,17 @@ class Sending:
         total = self._size_bytes and self._size_bytes * (1 + self._is_checking)
         with meter("produce", total, other_is_terminal=self._source.is_terminal) as progress:
             size = await self._read_all(progress, 0)
-            await self._destination.prepare(self._demands)
+            await self._destination.prepare(self._needs)
             if self._reads_again:
                 self._source.rewind()
                 self._lines.restart()
                 self._is_checking = self._may_hold = False
-                self._demands = Demands()
+                self._needs = Needs()
                 await self._read_all(progress, size)
                 return
             for chunks in batched(self._held.chunks(), CHUNKS_A_WRITE, strict=False):
                 await self._write(list(chain.from_iterable(chunks)))
-                sent_bytes = size * self._done_count // self._demands.record_count
+                sent_bytes = size * self._done_count // self._needs.record_count
                 progress.update(size + sent_bytes, self._done_count, sent_bytes)
 
     async def _read_all(self, progress: Meter, done_bytes: int) -> int:
@@ -110,7 +109,7 @@ class Sending:
                 raise
             await self._take(records)
             read_bytes += size
-            progress.update(done_bytes + read_bytes, self._demands.record_count, read_bytes)
+            progress.update(done_bytes + read_bytes, self._needs.record_count, read_bytes)
         return read_bytes
 
     def _read(self, records: list[New]) -> int:
@@ -129,9 +128,9 @@ class Sending:
     async def _take(self, records: list[New]) -> None:
         if not records:
             return
-        self._demands.add(records)
+        self._needs.add(records)
         if not self._is_holding():
-            await self._destination.prepare(self._demands)
+            await self._destination.prepare(self._needs)
             await self._write(records)
         elif not self._reads_again:
             try:

@@ -9,18 +9,18 @@ from argparse import Namespace
 from contextlib import ExitStack, contextmanager
 from operator import itemgetter
 from tempfile import SpooledTemporaryFile
-from typing import IO, TYPE_CHECKING, Final
+from typing import IO, TYPE_CHECKING
 
+from kbroker.cli.shared.records.held import HELD_IN_MEMORY_BYTES, Held
 from kbroker.cli.shared.streams.line_input import READ_BYTES, LineSplitter
 from kbroker.cli.shared.streams.progress import meter
 from kbroker.cli.shared.streams.text_input import Transcoder
-from kbroker.client.admin.admission import Needs, needs_of
 from kbroker.client.record_json.forms import GivenRecord
+from kbroker.client.records.needs import Needs
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.batches import Batch
 from kbroker.harness.control.entries import Gap, Transaction
 from kbroker.harness.control.seed import SeedReader, seed_input
-from kbroker.storage.record.scanning import scanner
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -33,39 +33,36 @@ if TYPE_CHECKING:
 
     type Part = list[New] | Transaction
 
-IN_MEMORY_BYTES: Final = 16 << 20
-
 
 class Spool:
     """The entries of a seed, and what each topic needs for them. Raises UserError."""
 
     def __init__(self, stack: ExitStack) -> None:
         self.needs: dict[str, Needs] = {}
-        self.partition_counts: dict[str, int] = {}  # that the records name
-        self.record_count = 0
         self.has_unencoded = False
-        self._file = stack.enter_context(SpooledTemporaryFile(IN_MEMORY_BYTES))  # noqa: SIM115
-        self._part_count = 0
+        self._held: Held[tuple[str, list[New] | bytes]] = Held("Set TMPDIR to a larger disk.")
+        stack.callback(self._held.close)
+
+    @property
+    def record_count(self) -> int:
+        return sum(each.record_count for each in self.needs.values())
 
     def add(self, topic: str, part: Part) -> None:
         records = part.records if isinstance(part, Transaction) else part
-        content = pickle.dumps((topic, part), pickle.HIGHEST_PROTOCOL)
-        with _explained("Cannot keep the records in a temporary file"):
-            self._file.write(content)
-        highest = scanner.extremes(records)[0]
+        has_unencoded = any(map(itemgetter(5), records))
+        self.has_unencoded |= has_unencoded
+        # Only these need pickle, which takes twice as long. A slice of a record is a plain tuple.
+        has_classes = has_unencoded or isinstance(part, Transaction)
+        content = pickle.dumps(part) if has_classes else [each[:] for each in records]
+        needs = self.needs.setdefault(topic, Needs())
+        needs.add(records, self._held.add((topic, content)))
         if isinstance(part, Transaction) and not records:
-            highest = part.partition
-        self.partition_counts[topic] = max(self.partition_counts.get(topic, 0), highest + 1)
-        self.needs[topic] = self.needs.get(topic, Needs()).joined(needs_of(records, len(content)))
-        self.has_unencoded |= any(map(itemgetter(5), records))
-        self.record_count += len(records)
-        self._part_count += 1
+            needs.partition_count = max(needs.partition_count, part.partition + 1)
 
     def parts(self) -> Iterator[tuple[str, Part]]:
-        with _explained("Cannot read the temporary file"):
-            self._file.seek(0)
-            for _ in range(self._part_count):
-                yield pickle.load(self._file)  # of a file without a name, which only `add` writes
+        for topic, content in self._held.chunks():
+            # The file has no name, and only `add` writes it.
+            yield topic, pickle.loads(content) if isinstance(content, bytes) else content
 
 
 def check_seed(path: str | None, stack: ExitStack) -> tuple[SeedReader, Spool]:
@@ -75,7 +72,7 @@ def check_seed(path: str | None, stack: ExitStack) -> tuple[SeedReader, Spool]:
         if path is not None:
             file = stack.enter_context(open(path, "rb"))  # noqa: SIM115
         if not file.seekable():
-            pipe, file = file, stack.enter_context(SpooledTemporaryFile(IN_MEMORY_BYTES))  # noqa: SIM115
+            pipe, file = file, stack.enter_context(SpooledTemporaryFile(HELD_IN_MEMORY_BYTES))  # noqa: SIM115
             shutil.copyfileobj(pipe, file)
             file.seek(0)
         start = file.tell()

@@ -12,13 +12,13 @@ import trio
 
 from kbroker.cli.shared.remote import Access, access_of, parse_bootstrap, with_cluster
 from kbroker.cli.shared.streams.progress import meter
-from kbroker.client.admin.admission import needs_of
 from kbroker.client.cluster import connect
 from kbroker.client.command_config import connect_with
+from kbroker.client.records.needs import Needs
 from kbroker.client.records.ranges import RangeReader
 from kbroker.client.records.renumbering import Renumbering
 from kbroker.common.inputs import UserError
-from kbroker.storage.record.batch import INT64_MAX, NO_TIMESTAMP
+from kbroker.storage.record.batch import NO_TIMESTAMP
 
 from .source import pieces_of
 from .target import Target
@@ -172,23 +172,21 @@ class _Copying:
             for each, topic in pairs:
                 reader = RangeReader(self._source, each.starts, each.ends)
                 done += each.offset_count
+                needs = Needs()
                 while reader.offsets_left:
                     for piece in pieces_of(await reader.read(), each.ends):
-                        await self._write(piece, topic)
+                        await self._write(piece, topic, needs)
                         records += len(piece.columns[0])
                         size_bytes += piece.size_bytes
                     progress.update(done - reader.offsets_left, records, size_bytes)
 
-    async def _write(self, piece: Piece, topic: TargetTopic) -> None:
+    async def _write(self, piece: Piece, topic: TargetTopic, needs: Needs) -> None:
         (name, index), codec = piece.batches[0].where, piece.batches[0].header.codec
         _, timestamps, keys, values, headers = piece.columns
         await self.target_schemas.add(await self._schemas.of_records(name, piece.columns))
         fields = (keys, values, headers, timestamps, repeat(index), repeat(()))
         records: list[New] = list(zip(*fields, strict=False))
-        needs = needs_of(records, piece.size_bytes)
-        if NO_TIMESTAMP in timestamps:
-            times = set(timestamps) - {NO_TIMESTAMP}
-            needs = needs._replace(oldest_ms=min(times, default=INT64_MAX))
+        needs.add(_undated(records) if NO_TIMESTAMP in timestamps else records, piece.size_bytes)
         await topic.admit(needs)
         renumbering = self.target_schemas.renumberings[name]
         sizes = [len(each.content) for each in piece.batches]
@@ -197,3 +195,8 @@ class _Copying:
             await topic.write_batches([each.content for each in piece.batches], index)
         else:
             await topic.write(renumbering.applied(records) if renumbering else records, codec)
+
+
+def _undated(records: list[New]) -> list[New]:
+    """Replace NO_TIMESTAMP with None, or it would hide the oldest real timestamp."""
+    return [(*r[:3], None, *r[4:]) if r[3] == NO_TIMESTAMP else r for r in records]

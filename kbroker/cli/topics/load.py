@@ -49,7 +49,7 @@ async def _load(
     names = new_names(arguments, {**seed.topics, **spool.needs})
     target = Target(cluster, access_of(arguments), warn, appends=arguments.append)
     for old, new in names.items():
-        needed = spool.partition_counts.get(old)
+        needed = spool.needs[old].partition_count if old in spool.needs else None
         _, count, configs = seed.topics.get(old, (old, None, {}))
         if count is not None and count < (needed or 0):
             raise UserError(f"Topic {old!r} has no partition {(needed or 0) - 1}: it has {count}.")
@@ -104,7 +104,8 @@ async def _send(
 ) -> None:
     done, unchanged = 0, Renumbering({})
     size_bytes = sum(each.size_bytes for each in spool.needs.values())
-    with meter("load", spool.record_count, other_is_terminal=False) as progress:
+    total = spool.record_count
+    with meter("load", total, other_is_terminal=False) as progress:
         for name, part in spool.parts():
             records = part.records if isinstance(part, Transaction) else part
             if renumbering := renumberings.get(name, unchanged):
@@ -116,7 +117,7 @@ async def _send(
             else:
                 await topics[name].write(records)
             done += len(records)
-            progress.update(done, done, size_bytes * done // max(spool.record_count, 1))
+            progress.update(done, done, size_bytes * done // max(total, 1))
 
 
 async def _send_transaction(cluster: Cluster, topic: TargetTopic, transaction: Transaction) -> None:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.cli.shared.remote import first_of
-from kbroker.client.admin.admission import PATIENCE_S, POLL_S, Admission, Needs
+from kbroker.client.admin.admission import PATIENCE_S, POLL_S, Admission
 from kbroker.client.admin.topics import add_partitions, create_topic, delete_topic
 from kbroker.client.errors import ClientError
 from kbroker.client.records.producer import CopiedBatch, Producer
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
     from kbroker.cli.shared.remote import Access
     from kbroker.client.cluster import Cluster
+    from kbroker.client.records.needs import Needs
     from kbroker.common.inputs import TopicArgument
     from kbroker.storage.record.scanner import New
 
@@ -53,7 +54,6 @@ class TargetTopic:
         self._admission = admission
         self._partitions_min = partitions_min
         self._partition_count = 0  # 0 while it does not exist
-        self._needs = Needs()
         self._producer: Producer | None = None
 
     @property
@@ -105,11 +105,10 @@ class TargetTopic:
         await self._admission.start({} if self.has_records else configs)
 
     async def admit(self, needs: Needs) -> None:
-        """Prepare for more records. A topic that had records keeps its configs, or is refused."""
-        self._needs = self._needs.joined(needs)
-        if self.has_records and (changes := self._admission.changes(self._needs)):
+        """Prepare for all records so far. A topic that had records keeps its configs, or fails."""
+        if self.has_records and (changes := self._admission.changes(needs)):
             raise ClientError(self._admission.shortfall(changes))
-        await self._admission.admit(self._needs)
+        await self._admission.admit(needs)
 
     async def write(self, records: Sequence[New], codec: Codec = Codec.NONE) -> None:
         producer = await self._started()

@@ -6,14 +6,13 @@ configs get their values back once the records are written.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 import trio
 
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.common.clock import SystemClock
-from kbroker.storage.record.batch import HEADER, INT64_MAX, NO_TIMESTAMP
-from kbroker.storage.record.scanning import scanner
+from kbroker.storage.record.batch import INT64_MAX
 from kbroker.wire.codes import ConfigOperation, ConfigSource, ResourceType
 from kbroker.wire.errors import ErrorCode
 
@@ -21,10 +20,10 @@ from .configs import Change, Resource, alter_configs, describe_configs
 from .retention import expires_soon
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Mapping
 
     from kbroker.client.cluster import Cluster
-    from kbroker.storage.record.scanner import New
+    from kbroker.client.records.needs import Needs
 
 POLL_S: Final = 0.05
 PATIENCE_S: Final = 30.0
@@ -32,35 +31,6 @@ _MESSAGE_BYTES: Final = "max.message.bytes"
 _RETENTION_KEYS: Final = ("retention.ms", "retention.bytes")
 # Kafka's defaults are assumed if this user may not describe the topic's configs.
 _DEFAULTS: Final = {"retention.ms": str(7 * 86_400_000), _MESSAGE_BYTES: "1048588"}
-
-
-class Needs(NamedTuple):
-    """What some records ask of a topic."""
-
-    oldest_ms: int = INT64_MAX
-    newest_ms: int = NO_TIMESTAMP
-    record_bytes_max: int = 0
-    size_bytes: int = 0
-    has_keyless: bool = False
-
-    def joined(self, other: Needs) -> Needs:
-        return Needs(
-            min(self.oldest_ms, other.oldest_ms),
-            max(self.newest_ms, other.newest_ms),
-            max(self.record_bytes_max, other.record_bytes_max),
-            self.size_bytes + other.size_bytes,
-            self.has_keyless or other.has_keyless,
-        )
-
-
-def needs_of(records: Sequence[New], size_bytes: int) -> Needs:
-    """Return the needs of records that take about `size_bytes` together, uncompressed."""
-    if not records:
-        return Needs()
-    _, oldest_ms, newest_ms, _, largest_at, keyless_at = scanner.extremes(records)
-    largest = scanner.encode_record(0, 0, *records[largest_at][:3])
-    oldest_ms = INT64_MAX if oldest_ms < 0 else oldest_ms
-    return Needs(oldest_ms, newest_ms, len(largest), size_bytes + HEADER, keyless_at >= 0)
 
 
 class Admission:
@@ -106,15 +76,16 @@ class Admission:
     def changes(self, needs: Needs) -> dict[str, str]:
         """Return the configs to set before records with these needs are written."""
         configs, now_ms = self._original | self._changed, SystemClock().wall_ms()
-        age_ms, ahead_ms = now_ms - needs.oldest_ms, needs.newest_ms - now_ms
+        age_ms = -INT64_MAX if needs.oldest_ms is None else now_ms - needs.oldest_ms
+        ahead_ms = -INT64_MAX if needs.newest_ms is None else needs.newest_ms - now_ms
         policy = configs.get("cleanup.policy", "delete")
-        if needs.has_keyless and "compact" in policy:
+        if needs.keyless_number and "compact" in policy:
             raise ClientError(
                 f"Topic {self._topic!r} is compacted, and takes no record without a key. Create "
                 "it beforehand with cleanup.policy=delete."
             )
         changes = {}
-        if needs.newest_ms >= 0 and configs.get("message.timestamp.type") == "LogAppendTime":
+        if needs.newest_ms is not None and configs.get("message.timestamp.type") == "LogAppendTime":
             changes["message.timestamp.type"] = "CreateTime"
         distances = {"before": age_ms, "after": ahead_ms, "difference": max(age_ms, ahead_ms)}
         for side, distance_ms in distances.items():
@@ -122,8 +93,8 @@ class Admission:
             limit_ms = int(configs.get(name, INT64_MAX))
             if limit_ms < INT64_MAX and expires_soon(distance_ms, limit_ms):
                 changes[name] = str(INT64_MAX)
-        if needs.record_bytes_max + HEADER > int(configs.get(_MESSAGE_BYTES, INT64_MAX)):
-            changes[_MESSAGE_BYTES] = str(2 * needs.record_bytes_max + HEADER)
+        if needs.largest_bytes > int(configs.get(_MESSAGE_BYTES, INT64_MAX)):
+            changes[_MESSAGE_BYTES] = str(2 * needs.largest_bytes)
         if self._may_expire or "delete" not in policy:
             return changes
         if (retention_ms := int(self._original.get("retention.ms", -1))) >= 0:

@@ -7,11 +7,12 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 
-from kbroker.client.admin.admission import Admission, needs_of
+from kbroker.client.admin.admission import Admission
 from kbroker.client.admin.transactions import list_transactions
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import ClientError
 from kbroker.client.record_json.forms import GivenRecord
+from kbroker.client.records.needs import Needs
 from kbroker.client.records.producer import BATCH_BYTES, Producer
 from kbroker.client.records.reading import END, offsets_for
 from kbroker.client.transactional_producer import TransactionalProducer
@@ -71,8 +72,9 @@ async def write_exported(
     admission = Admission(cluster, topic, logger.info, may_expire=may_expire)
     await admission.start({})
     records = records_of(entries)
-    size_bytes = sum(len(scanner.encode_record(0, 0, *each[:3])) for each in records)
-    await admission.admit(needs_of(records, size_bytes))
+    needs = Needs()
+    needs.add(records, sum(len(scanner.encode_record(0, 0, *each[:3])) for each in records))
+    await admission.admit(needs)
     try:
         await write_entries(
             hub, cluster, topic, entries, min(BATCH_BYTES, admission.batch_bytes_max)
