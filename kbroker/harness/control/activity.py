@@ -46,7 +46,6 @@ class Fetch(NamedTuple):
     """A response that has brought a client something of one partition."""
 
     client_id: str
-    connection_id: str
     time_s: float
     isolation: Isolation | None  # a share group's is not in its requests
     offset: int | None  # that the client asked for, unless the journal lacks it
@@ -225,7 +224,7 @@ class Activity:
         if entry.ended_s < self.began_s:
             return
         self.has_all_fetches &= len(entry.results) < ITEMS_MAX
-        who = client_name(entry), connection, entry.ended_s
+        who = client_name(entry), entry.ended_s
         for topic, index, low, end, amount in entry.results:
             if not amount or not self._is_current(where := (topic, index), entry.ended_s):
                 continue

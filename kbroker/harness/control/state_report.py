@@ -58,7 +58,7 @@ class _Reader:
     offsets: dict[TopicPartition, set[int]] = field(default_factory=lambda: defaultdict(set))
     is_exact: bool = True  # they have fetched no others
     isolations: set[Isolation] = field(default_factory=set)
-    # How often they have fetched from each offset that one of their connections keeps repeating.
+    # How often they have fetched from each offset that they keep repeating.
     repeats: Counter[tuple[TopicPartition, int]] = field(default_factory=Counter)
 
 
@@ -183,8 +183,8 @@ class State:
         known_end = self._known_end(where)
         unfetched = set(part.between(range(first, known_end)))
         is_known &= not part.between(range(known_end, part.end_offset))
-        starts = Counter((e.client_id, e.connection_id, e.offset) for e in test.fetches[where])
-        totals = Counter((e.client_id, e.offset) for e in test.fetches[where])
+        # Not by connection: a service may create a new consumer for each attempt.
+        starts = Counter((e.client_id, e.offset) for e in test.fetches[where])
         # A consumer that retries a record repeats the same fetch thousands of times.
         for fetch in dict.fromkeys(each._replace(time_s=0) for each in test.fetches[where]):
             reader, (certain, possible) = readers[fetch.client_id], part.returned(fetch)
@@ -197,9 +197,9 @@ class State:
             reader.is_exact &= is_known and is_sure and certain == possible
             if fetch.isolation is not None:
                 reader.isolations.add(fetch.isolation)
-            times = starts[fetch.client_id, fetch.connection_id, fetch.offset]
+            times = starts[fetch.client_id, fetch.offset]
             if fetch.offset is not None and times >= REFETCHES_MIN:
-                reader.repeats[where, fetch.offset] = totals[fetch.client_id, fetch.offset]
+                reader.repeats[where, fetch.offset] = times
         return unfetched
 
     def _reader_text(self, client: str, reader: _Reader, *, has_hidden: bool) -> str:

@@ -381,6 +381,15 @@ def test_a_consumer_that_retries_a_record_is_named(kafka):
     assert line(kafka, "rdkafka") == "rdkafka fetched 1 record, 3 times from offset 0 of t-0"
 
 
+def test_a_client_that_retries_a_record_on_new_connections_is_named(kafka):
+    kafka.produce("t", ["bad"])
+    for _ in range(2):  # a rebalance explains as many
+        fetch(kafka, 0)
+    assert "times from offset" not in "".join(report(kafka))
+    fetch(kafka, 0)
+    assert "fetched 1 record, 3 times from offset 0 of t-0" in "".join(report(kafka))
+
+
 def test_a_topic_that_was_created_automatically_brings_no_advice(kafka):
     look_up(kafka, "new", creates=True)
     assert "strict" not in "".join(report(kafka))
