@@ -22,7 +22,7 @@ from kbroker.system.tuning import tuned_for_throughput
 from kbroker.wire.errors import ErrorCode
 
 from .shared.options.arguments import at_least, seconds
-from .shared.records.decoding import add_decode, decode_records, decoder_from
+from .shared.records.decoding import RecordDecoder, add_decode, decoder_from
 
 if TYPE_CHECKING:
     import argparse
@@ -154,7 +154,8 @@ class Consume:
         self._arguments = arguments
         self._output = output
         self._commits = commits
-        self._decoder = decoder_from(arguments)
+        decoder = decoder_from(arguments)
+        self._decoder = decoder and RecordDecoder(decoder, is_export=arguments.json)
         self._isolation = Isolation[arguments.isolation_level.upper()]
         self._start_at, self._count_back = _start(arguments)
         self._end_at: int | None = END if arguments.until_end else None
@@ -317,7 +318,7 @@ class Consume:
             return records
         if self._arguments.max is not None:
             records = records[: self._arguments.max - self._output.count]
-        return await decode_records(self._decoder, records, is_export=self._arguments.json)
+        return await self._decoder.decode(records)
 
     def _is_over(self, reader: Reader) -> bool:
         """Return True if reading should stop. --timeout applies only after an empty read."""

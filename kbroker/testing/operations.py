@@ -188,6 +188,7 @@ class Operations:
         partition: int | None = None,
         key_subject: str | None = None,
         value_subject: str | None = None,
+        raw: bool = False,
     ) -> None:
         """Write records: each a value, or a dict of value, key, headers, partition, timestamp.
 
@@ -203,7 +204,8 @@ class Operations:
         A missing topic is created, with a ControlWarning if its name looks like a misspelling.
 
         With a registry, a key or value can be JSON, as text or as a dict. It is encoded with the
-        latest schema of the given subject. A dict needs none if the subject is `TOPIC-value`.
+        latest schema of the given subject, or else of `TOPIC-key` or `TOPIC-value` if that exists.
+        Bytes with a schema id are kept. With `raw`, so is all that names no schema.
         """
         if isinstance(records, str | bytes | Mapping):
             raise InvalidArgument(f"records must be a list. Use [{records!r:.100}].")
@@ -212,7 +214,7 @@ class Operations:
         except RecursionError:
             raise InvalidArgument("A record is nested too deeply.") from None
         fields = {"topic": topic, "records": listed, "partition": partition}
-        fields |= {"key_subject": key_subject, "value_subject": value_subject}
+        fields |= {"key_subject": key_subject, "value_subject": value_subject, "raw": raw}
         _warn(self._remote.call("produce", fields))
 
     @suggesting

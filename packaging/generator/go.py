@@ -150,6 +150,8 @@ class _Renderer:
         return self._type(replace(field.type, is_nullable=True))
 
     def _type(self, kind: Type) -> str:
+        if kind.takes_objects:
+            return "any"
         if kind.item is not None:
             item = replace(kind.item, is_nullable=False) if kind.item.name else kind.item
             return ("[]" if kind.kind == "list" else "map[string]") + self._type(item)

@@ -41,6 +41,7 @@ SCALARS = {
     "bytes": ("byte[]", "byte[]", "bytes"),
     "any": ("Object", "Object", "any"),
 }
+OBJECTS = ("Map<?, ?>", "List<?>", "Record")  # which a key or value takes as JSON
 KEYWORDS = {"class", "default", "final", "for", "import", "new", "return", "static", "wait"}
 SPRINGS_OWN = {"nodes", "topics", "settings", "port"}  # @EmbeddedKafka has other names for these
 NOT_CLASSES = {"Warnings", "NewRecord"}  # they are logged, and written by hand
@@ -287,6 +288,8 @@ def _setters(owner: str, fields: Iterable[Field]) -> list[str]:
             forms[_varargs(field)] = f"Arrays.asList({name})"
         elif field.type.kind == "bytes":
             forms[f"String {name}"] = name
+        if field.type.takes_objects:
+            forms |= {f"{each} {name}": f"Json.text({name})" for each in OBJECTS}
         for parameter, value in forms.items():
             head = f"public {owner} {name}({parameter})"
             lines += _method(_help(field), head, f'return set("{field.name}", {value});')

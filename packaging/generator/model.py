@@ -26,6 +26,7 @@ class Type:
     name: str = ""  # of a struct
     choices: tuple[str, ...] = ()  # of a string
     alternatives: tuple[str, ...] = ()  # other structs that may stand in for this one
+    takes_objects: bool = False  # the library writes its language's objects as JSON in these bytes
 
 
 @dataclass(frozen=True)
@@ -78,6 +79,11 @@ def model_of(description: Json, version: str, protocol: int) -> Model:
     del structs["Inputs"]
     fields = tuple(each for each in structs["Started"].fields if each.name != "inputs")
     structs["Started"] = replace(structs["Started"], fields=fields)
+    fields = tuple(
+        replace(each, type=replace(each.type, takes_objects=each.type.kind == "bytes"))
+        for each in structs["NewRecord"].fields
+    )
+    structs["NewRecord"] = replace(structs["NewRecord"], fields=fields)
     paths = description["paths"].items()
     operations = tuple(_operation(path, each["post"], structs) for path, each in paths)
     return Model(version, protocol, operations, structs, options)

@@ -71,6 +71,8 @@ def _codes(fields: Iterable[Field]) -> dict[str, str]:
 
 def _code(kind: Type) -> str:
     """Name a type for codec.js: `Header[]` is a list, `string{}` a map, and `A|B[]` has both."""
+    if kind.takes_objects:
+        return "content"
     if kind.item is not None:
         return _code(kind.item) + ("[]" if kind.kind == "list" else "{}")
     return "|".join([kind.name or kind.kind, *kind.alternatives])
@@ -157,7 +159,7 @@ class _Types:
             forms = ["Record<string, string | number | boolean>"]
         else:
             forms = [f"Record<string, {self._type(kind.item, is_input)}>"]
-        forms += kind.alternatives
+        forms += [*kind.alternatives, *["object"] * kind.takes_objects]
         if is_input and (code := kind.name or _code(kind)) in _ABBREVIATIONS:
             forms.append(_ABBREVIATIONS[code])
         return " | ".join([*forms, "null"] if kind.is_nullable else forms)

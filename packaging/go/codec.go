@@ -58,7 +58,11 @@ func encodeStruct(source reflect.Value) any {
 		field := source.Field(i)
 		if name, isOptional := jsonName(source, i); name == "" {
 			array = append(array, encode(field.Interface()))
-		} else if !isOptional || !field.IsZero() {
+		} else if isOptional && field.IsZero() {
+			continue
+		} else if field.Kind() == reflect.Interface {
+			object[name] = content{field.Interface()}
+		} else {
 			object[name] = encode(field.Interface())
 		}
 	}
@@ -66,6 +70,26 @@ func encodeStruct(source reflect.Value) any {
 		return array
 	}
 	return object
+}
+
+// content is the key or value of a NewRecord: a string, bytes, nil, or anything else as its JSON.
+type content struct{ value any }
+
+func (c content) MarshalJSON() ([]byte, error) {
+	var bytes []byte
+	switch source := reflect.Indirect(reflect.ValueOf(c.value)); {
+	case !source.IsValid():
+	case source.Kind() == reflect.String:
+		bytes = []byte(source.String())
+	case source.Kind() == reflect.Slice && source.Type().Elem().Kind() == reflect.Uint8:
+		bytes = source.Bytes()
+	default:
+		var err error
+		if bytes, err = json.Marshal(c.value); err != nil {
+			return nil, err
+		}
+	}
+	return json.Marshal(encode(bytes))
 }
 
 func jsonName(value reflect.Value, field int) (name string, isOptional bool) {

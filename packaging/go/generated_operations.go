@@ -17,6 +17,7 @@ func (b *Broker) CreateTopics(ctx context.Context, topics []string) error {
 //   - [WithPartition]: the partition of records that name none
 //   - [WithKeySubject]: keys are JSON for the schema of this subject
 //   - [WithValueSubject]: values are JSON for the schema of this subject
+//   - [WithRaw]: do not encode with the subjects TOPIC-key and TOPIC-value
 func (b *Broker) Produce(ctx context.Context, topic string, records []NewRecord, options ...ProduceOption) error {
 	return run(ctx, b, "produce", with(fields{"topic": topic, "records": records}, options))
 }

@@ -306,6 +306,11 @@ func WithProbability(value float64) FaultsAddOption {
 	return option{"probability", value}
 }
 
+// WithRaw sets the field raw of an operation.
+func WithRaw(value bool) ProduceOption {
+	return option{"raw", value}
+}
+
 // WithRecords sets the field records of an operation.
 func WithRecords(value int) RedeliverOption {
 	return option{"records", value}

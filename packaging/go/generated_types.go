@@ -18,12 +18,13 @@ type Header struct {
 }
 
 // NewRecord holds a record to write. The timestamp is in milliseconds since the Unix epoch. With a
-// subject, a version or a Protobuf message, the key or value is JSON text for that schema. If
-// `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding. With `skip_rules`, it is
-// written unchanged although a rule of its schema encrypts or changes it.
+// subject, a version or a Protobuf message, the key or value is JSON for that schema. So it is if
+// the topic has a subject, unless it has a schema id already or the record is `raw`. If `decimals`
+// is "bytes", its Avro decimals are as in Avro's JSON encoding. With `skip_rules`, it is written
+// unchanged although a rule of its schema encrypts or changes it.
 type NewRecord struct {
-	Value        []byte   `json:"value"`
-	Key          []byte   `json:"key,omitempty"`
+	Value        any      `json:"value"`
+	Key          any      `json:"key,omitempty"`
 	Headers      []Header `json:"headers,omitempty"`
 	Partition    *int     `json:"partition,omitempty"`
 	Timestamp    *int64   `json:"timestamp,omitempty"`
@@ -35,6 +36,7 @@ type NewRecord struct {
 	ValueMessage string   `json:"value_message,omitempty"`
 	Decimals     string   `json:"decimals,omitempty"`
 	SkipRules    *bool    `json:"skip_rules,omitempty"`
+	Raw          *bool    `json:"raw,omitempty"`
 }
 
 // NewGap holds offsets to leave without records, as compaction does.

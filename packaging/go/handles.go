@@ -73,11 +73,12 @@ func (b *Broker) ProduceEntries(ctx context.Context, topic string, entries []New
 	return run(ctx, b, "produce", with(fields{"topic": topic, "records": entries}, options))
 }
 
-// Values returns records with these values and no keys, for [Broker.Produce].
-func Values[T ~string | ~[]byte](values ...T) []NewRecord {
+// Values returns records with these values and no keys, for [Broker.Produce]. A value that is
+// neither a string nor bytes is written as JSON.
+func Values[T any](values ...T) []NewRecord {
 	records := make([]NewRecord, len(values))
 	for i, value := range values {
-		records[i].Value = []byte(value)
+		records[i].Value = value
 	}
 	return records
 }

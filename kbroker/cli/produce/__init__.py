@@ -37,6 +37,10 @@ pipe or a terminal, records are sent as they arrive, and an error says how many 
 to go on. A pipe's records with a schema (docs/schemas.md) wait until all of them match it. With
 `--acks all`, the default, the producer is idempotent.
 
+If $SCHEMA_REGISTRY_URL or --registry-url names a registry that has the subject TOPIC-value or
+TOPIC-key, values or keys are JSON for its latest schema. Tombstones and bytes with a schema id are
+sent unchanged, and with --raw so are the others.
+
 A topic that the command creates gets the partitions that the records name.
 
 Lines may end with LF or CRLF. A blank line is a record, except with --json or --key-separator,

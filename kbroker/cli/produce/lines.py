@@ -28,7 +28,7 @@ from kbroker.client.record_json.forms import (
 )
 from kbroker.client.record_json.input import JsonInput
 from kbroker.client.record_json.notes import Notes
-from kbroker.client.records.schema_ids import chance_ids
+from kbroker.client.records.schema_ids import chance_ids, has_schema_id, schema_header_name
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
 from kbroker.services.registry import SCHEMAS_TOPIC
 
@@ -79,7 +79,10 @@ class Lines:
         self._replaced = {name: each for name, each in options.items() if each is not None}
         self._is_placed = self._repartition or self._partition is not None
         self._has_schema = bool(self._context.defaults or self._context.encodes_values)
-        self._parts: dict[tuple[bool, bool], tuple[JsonPart, ...]] = {}  # by which are null
+        self._has_looked_up = False  # the topic's subjects
+        # By whether the key and the value have a schema id, or are null.
+        self._parts: dict[tuple[bool | None, ...], tuple[JsonPart, ...]] = {}
+        self._id_headers = [dict(self._headers).get(schema_header_name(each)) for each in PARTS]
         self._encoder = Encoder(arguments, self._notes)
         self.has_met_schema = self._has_schema
         self._splitter = LineSplitter(arguments)
@@ -106,17 +109,29 @@ class Lines:
         """
         first_number = self._splitter.count + 1
         lines = self._splitter.lines(data)
+        if lines and not self._has_looked_up:
+            self._look_up_subjects()
         with self._encoder.working():
             if self._is_json:
                 self._add_json(lines, cluster, partition_max, records)
             else:
-                self._add_text(lines, first_number, records)
+                self._add_text(lines, first_number, cluster, records)
         if not data:
             self._json.finish()
 
-    def _add_text(self, lines: list[bytes], first_number: int, records: list[New]) -> None:
+    def _look_up_subjects(self) -> None:
+        has_keys = self._is_json or self._key is not None or self._separator is not None
+        parts = [each for each in self._encoder.subject_parts() if has_keys or each != "key"]
+        self._context = self._context._replace(subject_parts=parts)
+        self._has_schema |= "value" in parts
+        self._has_looked_up = True
+
+    def _add_text(
+        self, lines: list[bytes], first_number: int, cluster: Cluster, records: list[New]
+    ) -> None:
         """Add a record for each line, except for a blank one that cannot be a record."""
-        key, separator, null, has_schema = self._key, self._separator, self._null, self._has_schema
+        key, separator, null = self._key, self._separator, self._null
+        has_schema = self._has_schema or self._context.subject_parts
         headers, timestamp_ms, partition = self._headers, self._timestamp_ms, self._partition
         if separator is None and null is None and not has_schema:
             rest = repeat(headers), repeat(timestamp_ms), repeat(partition), repeat(())
@@ -138,16 +153,26 @@ class Lines:
             record = own_key, own_value, headers, timestamp_ms, partition, ()
             if not has_schema:
                 records.append(record)
-            elif line.strip():
-                records.append(self._encoded_line(given_record(record), f"Line {number}")[:])
+            elif line.strip() or own_value is None or not self._has_schema:
+                records.append(
+                    self._encoded_line(given_record(record), f"Line {number}", cluster)[:]
+                )
             else:
                 self._has_skipped = True
 
-    def _encoded_line(self, record: GivenRecord, where: str) -> GivenRecord:
-        """Encode a record of text, whose schemas the options name in the same way for each line."""
+    def _encoded_line(self, record: GivenRecord, where: str, cluster: Cluster) -> GivenRecord:
+        """Encode a record of text. All lines of one kind have the same schemas."""
         contents = {"key": record.key, "value": record.value}
-        if (parts := self._parts.get(nulls := (record.key is None, record.value is None))) is None:
-            parts = self._parts[nulls] = json_parts(contents, [], where, self._context)
+        key, value, (key_header, value_header) = record.key, record.value, self._id_headers
+        kind = (
+            None if key is None else has_schema_id(key, key_header),
+            None if value is None else has_schema_id(value, value_header),
+        )
+        if (parts := self._parts.get(kind)) is None:
+            found = json_parts(contents, self._headers, where, self._context)
+            chosen = self._encoder.ask_registry({}, record._replace(unencoded=found), cluster)
+            parts = self._parts[kind] = chosen.unencoded
+            self.has_met_schema |= bool(parts)
         own = tuple([each._replace(content=contents[each.name], where=where) for each in parts])
         return self._encoder.encode(given_record((*record[:-1], own))) if own else record
 

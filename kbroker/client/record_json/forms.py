@@ -9,7 +9,8 @@ without a schema is stored as JSON. An offset marks a record as exported, so tha
 those of another registry. `exports/` converts the records of other tools to this form.
 
 A key or value with a schema is JSON, or bytes that hold JSON text. The fields in SCHEMA_FIELDS name
-the schema. Parsing leaves such a part in `unencoded`, for the registry's encoder.
+the schema. Parsing leaves such a part in `unencoded`, for the registry's encoder. A part that names
+no schema and has no schema id is for its topic's subject, unless the record is `raw`.
 
 An unknown field of a file's record, or of an exported one, is ignored with a warning. The record is
 refused if it has no value, if the field is a misspelling of one that it lacks, or if it may hold a
@@ -31,6 +32,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.client.records.schema_ids import (
     HEADER_SUFFIX,
+    has_schema_id,
     may_be_number,
     schema_header_name,
     schema_id_in,
@@ -48,7 +50,7 @@ from .exports.source import TOOL_FIELD, Tool
 from .text import json_bytes
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Collection, Iterator, Mapping
 
     from kbroker.client.records.reading import ConsumedRecord
     from kbroker.storage.record.scanner import New
@@ -73,14 +75,14 @@ _FIELDS_OF = {
 SCHEMA_FIELDS = frozenset((*_FIELDS_OF["key"], *_FIELDS_OF["value"], "decimals", "skip_rules"))
 RECORD_FIELDS = frozenset(
     (
-        *("topic", "partition", "timestamp", "key", "value", "headers", "keep_schema_ids"),
+        *("topic", "partition", "timestamp", "key", "value", "headers", "keep_schema_ids", "raw"),
         *(*EXPORT_FIELDS, *SCHEMA_FIELDS, *FORM_FIELDS, *_ORIGINAL_FIELDS),
     )
 )
 # A record is stored in the same way without the others, so it does no harm to misspell them.
 _STORED_FIELDS = RECORD_FIELDS - {"topic", "offset", "timestamp_type"}
 # Exports have these, and they say nothing about what a producer sends.
-_UNUSED_FIELDS = ("timestampType", "leaderEpoch", "leader_epoch")
+_UNUSED_FIELDS = ("timestampType", "leaderEpoch", "leader_epoch", "decode_error")
 # The first and the last line of `kbroker topics export`.
 EXPORT_BEGIN = {"export": "begin"}
 EXPORT_END = {"export": "end"}
@@ -114,8 +116,8 @@ class Form(Enum):
 
     NAMED = auto()
     JSON = auto()  # an object or array, for its topic's subject if there is one
-    SHOWN = auto()  # text that a tool has decoded if its topic has a subject
-    TEXT = auto()  # text that a tool has decoded only if it was told to
+    SHOWN = auto()  # text that is JSON if its topic has a subject: the user's, or a tool's
+    TEXT = auto()  # exported text, which a tool has decoded only if it was told to
     DECODED = auto()  # JSON with the id that it had in another registry
     FRAMED = auto()  # bytes with such an id
 
@@ -146,6 +148,7 @@ class JsonPart(NamedTuple):
     schema_hash: str | None = None
     original: bytes | None = None  # the payload, if decoding has left out some of it
     skips_rules: bool = False  # of the schema's data contract
+    advice: str = ""  # the last sentence of a refusal
 
 
 class SchemaContext(NamedTuple):
@@ -159,6 +162,9 @@ class SchemaContext(NamedTuple):
     keeps_ids: bool = False  # those of exported records are this registry's
     stores_json: bool = True  # an object or array needs no schema
     is_file: bool = False  # its records may have unknown fields
+    is_raw: bool = False  # the topic's subjects do not apply, unless a record says otherwise
+    # The parts for which the topic has a subject, or may have one. Their text is not just stored.
+    subject_parts: Collection[str] = ()
 
 
 class GivenRecord(NamedTuple):
@@ -256,7 +262,7 @@ def plain_tuples(
     index = 0
     while index < len(objects):
         found: list[New] = []
-        if not (context.defaults or context.encodes_values):
+        if not (context.defaults or context.encodes_values or context.subject_parts):
             with suppress(_NotPlain, UserError, UnicodeError):  # `parse_record` words the refusal
                 scanner.take_plain(objects, index, partition_max, read_part, read_headers, found)
         if found:
@@ -453,11 +459,15 @@ def _json_part(
         content = _bytes(content, f"{where}: {name}")
     if not isinstance(keeps_ids := record.get("keep_schema_ids", context.keeps_ids), bool):
         raise UserError(f"{where}: keep_schema_ids must be true or false.")
+    if (is_raw := record.get("raw")) is None:
+        is_raw = context.is_raw
+    if not isinstance(is_raw, bool):
+        raise UserError(f"{where}: raw must be true or false.")
     old_id = _framed_id(content, headers, name) if is_exported(record) else None
     if old_id and schema_id is None:
         form = None if keeps_ids else Form.FRAMED
     elif not is_named:
-        form = _implied_form(content, record.get(TOOL_FIELD), context)
+        form = None if is_raw else _implied_form(record, headers, name, content, context)
     elif subject is None and version is None and schema_id is not None:
         form = Form.DECODED if is_exported(record) and not keeps_ids else Form.NAMED
     else:
@@ -503,13 +513,20 @@ def _json_part(
     )
 
 
-def _implied_form(content: object, tool: object, context: SchemaContext) -> Form | None:
+def _implied_form(
+    record: dict[str, Any], headers: Headers, name: str, content: object, context: SchemaContext
+) -> Form | None:
     """Return the form of a part that names no schema, or None if it has none."""
     if not isinstance(content, bytes):
         is_storable = context.stores_json and isinstance(content, dict | list | tuple)
         return Form.JSON if is_storable else Form.NAMED
-    if tool in (Tool.KAFKA_UI_FILE, Tool.KAFKACTL):
+    if (tool := record.get(TOOL_FIELD)) in (Tool.KAFKA_UI_FILE, Tool.KAFKACTL):
         return Form.SHOWN
+    if name in context.subject_parts or context.is_raw:  # a raw input looks up no subjects
+        if has_schema_id(content, dict(headers).get(schema_header_name(name))):
+            return None
+        # An export may have the bytes that were stored, and a copy must not change those unasked.
+        return Form.TEXT if is_exported(record) else Form.SHOWN
     return (
         Form.TEXT
         if tool in (Tool.RPK, Tool.KAF, Tool.UNKNOWN) and content.startswith(b"{")

@@ -28,6 +28,11 @@ def is_framed(content: bytes, header: bytes | None) -> bool:
     return len(content) >= ID_BYTES and content[0] == 0 and any(content[1:ID_BYTES])
 
 
+def has_schema_id(content: bytes, header: bytes | None) -> bool:
+    """Like `is_framed`, but a header counts only if it holds an id. An empty one asks for one."""
+    return is_framed(content, None) if header is None else schema_id_in(header) is not None
+
+
 def is_any_framed(contents: list[bytes | None]) -> bool:
     """Return True if any of these keys or values begins with a schema id."""
     # `min` runs no Python for each item, and text never begins with a zero byte.

@@ -26,7 +26,8 @@ class Header(NamedTuple):
 class NewRecord(TypedDict):
     """A record to write. The timestamp is in milliseconds since the Unix epoch.
 
-    With a subject, a version or a Protobuf message, the key or value is JSON text for that schema.
+    With a subject, a version or a Protobuf message, the key or value is JSON for that schema. So it
+    is if the topic has a subject, unless it has a schema id already or the record is `raw`.
     If `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding. With `skip_rules`,
     it is written unchanged although a rule of its schema encrypts or changes it.
     """
@@ -44,6 +45,7 @@ class NewRecord(TypedDict):
     value_message: NotRequired[str | None]
     decimals: NotRequired[str | None]
     skip_rules: NotRequired[bool | None]
+    raw: NotRequired[bool | None]
 
 
 class NewGap(TypedDict):

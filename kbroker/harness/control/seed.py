@@ -79,6 +79,7 @@ _DEFAULT_FIELDS: Final = (
     "decimals",
     "skip_rules",
     "keep_schema_ids",
+    "raw",
     *FORM_FIELDS,
 )
 _TOPIC_FIELDS: Final = frozenset(
@@ -154,8 +155,10 @@ class SeedReader:
     def context(self, topic: str) -> SchemaContext:
         """Return what a topic's entries are parsed with. A later line can change it."""
         own = dict(self._defaults.get(topic, {}))
-        keeps_ids = own.pop("keep_schema_ids", False)
-        return SchemaContext(topic, bool(self.schemas), own, keeps_ids=keeps_ids, is_file=True)
+        keeps_ids, is_raw = own.pop("keep_schema_ids", False), own.pop("raw", False)
+        return SchemaContext(
+            topic, bool(self.schemas), own, keeps_ids=keeps_ids, is_file=True, is_raw=is_raw
+        )
 
     def entries(self, run: Run) -> list[Entry]:
         """Parse a run. Parts with a schema are left unencoded."""

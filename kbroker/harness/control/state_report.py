@@ -227,7 +227,7 @@ class State:
         for each, marks in records:
             about = f" ({', '.join(marks)})" if marks else ""
             place = f"{each.topic}-{each.partition} at {each.offset}"
-            lines.append(f"{place}{about}: {record_text(each, decoded)}")
+            lines.append(f"{place}{about}: {record_text(each, each.topic, decoded)}")
         return lines
 
     def _notes(self, where: TopicPartition, part: Contents) -> Iterator[str]:

@@ -110,8 +110,10 @@ class Chooser:
         """
         named = []
         for part in record.unencoded:
-            if part.form is Form.NAMED or (part.form.is_implied and self._is_for_subject(part)):
-                named.append(part._replace(form=Form.NAMED))
+            if part.form is Form.NAMED:
+                named.append(part)
+            elif part.form.is_implied and self._is_for_subject(part):
+                named.append(part._replace(form=Form.NAMED, advice=self._store_raw(part)))
             elif part.form.is_implied:
                 record = without_schema(record, part)
             elif part.form is Form.DECODED:
@@ -133,9 +135,9 @@ class Chooser:
             return False
         if part.form is Form.TEXT:
             raise InvalidArgument(
-                f"{part.where}: the {part.name} is text, but there is a subject {subject!r}. If "
-                f"the export has decoded it, {self._name_subject(part, subject)}. To store it as "
-                f"text, {self._advise(part.topic, 'exported_by', 'kbroker')}."
+                f"{part.where}: the {part.name} has no schema id, but there is a subject "
+                f"{subject!r}. If it is JSON for that schema, {self._name_subject(part, subject)}. "
+                f"{self._store_raw(part)}"
             )
         return True
 
@@ -343,6 +345,9 @@ class Chooser:
 
     def _name_subject(self, part: JsonPart, subject: str | None) -> str:
         return self._advise(part.topic, f"{part.name}_subject", subject)
+
+    def _store_raw(self, part: JsonPart) -> str:
+        return f"To store it without a schema, {self._advise(part.topic, 'raw', True)}."
 
     def _keep_ids(self, part: JsonPart) -> str:
         return self._advise(part.topic, "keep_schema_ids", True)

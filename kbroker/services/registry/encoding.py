@@ -77,7 +77,8 @@ def refusal(part: JsonPart, error: Exception) -> InvalidArgument:
         reason = "it is nested too deeply"
     verb = "does not fit" if isinstance(error, Misfit) else "cannot be encoded with"
     ending = "" if reason.endswith((".", "?")) else "."
-    return InvalidArgument(f"{part.where}: the {part.name} {verb} {part.schema}: {reason}{ending}")
+    problem = f"{part.where}: the {part.name} {verb} {part.schema}: {reason}{ending}"
+    return InvalidArgument(f"{problem} {part.advice}" if part.advice else problem)
 
 
 def find_in(state: State, name: SchemaName) -> Found:

@@ -48,12 +48,13 @@ function encodeFields(object, fields, what) {
  */
 function encode(value, type, what) {
   if (type.includes("|") && !/[\]}]$/.test(type)) return encode(value, choose(value, type.split("|")), what);
-  if (type === "NewRecord" && !isObject(value)) return encode({ value }, type, what);
+  if (type === "NewRecord" && !isObject(value)) return { value: encode(value, "bytes", "value") };
   if (value === null || value === undefined) return null;
   // JSON would turn it into null, which means the default.
   if (typeof value === "number" && !Number.isFinite(value)) throw refusal(what, "finite", value);
   if (type === "duration") return seconds(value, what);
-  if (type === "bytes") return encodeBytes(value, what);
+  if (type === "content" && (isObject(value) || Array.isArray(value) || types.isMap(value))) return json(value, what);
+  if (type === "bytes" || type === "content") return encodeBytes(value, what);
   if (type === "Header[]" && isObject(value)) return encode(value, "bytes{}", what);
   const item = type.slice(0, -2);
   if (type.endsWith("[]")) {
@@ -105,6 +106,24 @@ function encodeBytes(value, what) {
   if (typeof value === "string") return value;
   if (!types.isUint8Array(value)) throw refusal(what, "a string, a Buffer or null", value);
   return { base64: Buffer.from(value).toString("base64") };
+}
+
+/**
+ * Return the JSON of a record's key or value.
+ * @param {object} object
+ * @param {string} what
+ */
+function json(object, what) {
+  /** @this {any} @param {string} key @param {any} value what `toJSON` has made of `this[key]` */
+  function exact(key, value) {
+    if (typeof value === "bigint") return /** @type {any} */ (JSON).rawJSON(String(value));
+    if (types.isMap(value)) return Object.fromEntries(value);
+    if (types.isSet(value)) return [...value];
+    const isLost = typeof value === "number" ? !Number.isFinite(value) : ArrayBuffer.isView(this[key]);
+    if (isLost) throw refusal(`'${key}' in ${what}`, "something that JSON can express", this[key]);
+    return value;
+  }
+  return JSON.stringify(object, exact);
 }
 
 /**

@@ -131,7 +131,7 @@ test("each failure has its class, and arguments that JSON would distort are refu
     [() => kafka.wait.group(), InvalidArgument, /wait.group takes the arguments \(group, options\?\)/],
     [() => kafka.compact("orders", {}), InvalidArgument, /compact takes the arguments \(topic\)/],
     [() => kafka.produce("orders", "ab"), InvalidArgument, /must be an array/],
-    [() => kafka.produce("orders", [{ value: { id: 1 } }]), InvalidArgument, /must be a string, a Buffer/],
+    [() => kafka.produce("orders", [{ value: 1 }]), InvalidArgument, /must be a string, a Buffer/],
     [() => kafka.produce("orders", ["a".repeat(17 << 20)]), InvalidArgument, /16 MiB/],
     [() => kafka.configs.set(new Map(), { topic: "orders" }), InvalidArgument, /plain object/],
     [async () => kafka.credentials(), InvalidArgument, /secure: true/],

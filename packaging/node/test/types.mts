@@ -7,6 +7,7 @@ test("types", async (t) => {
   await using rule = await kafka.faults.add({ api: "Produce", disconnect: "after", delay: "1s" });
   await kafka.wait.hits(rule, { hits: 2, timeout: 500 });
   await kafka.produce("orders", ["a", Buffer.from("b"), { key: "k", value: null, headers: { trace: "1" } }]);
+  await kafka.produce("orders", [{ key: [1], value: { id: 7n } }], { raw: true });
   await kafka.produce("orders", [{ gap: 3 }, { transaction: "abort", records: ["never read"] }]);
   const records: StoredRecord[] = await withBroker({ nodes: 3 }, (other) => other.records("orders"));
   records[0]?.value?.toString() satisfies string | undefined;

@@ -41,11 +41,24 @@ SALES = [
     ),
 ]
 
+MIXED_UP = [
+    {"subject": "mixed-up-value", "type": "AVRO", "schema": {"type": "map", "values": "int"}},
+    {"topic": "mixed-up", "key": "k", "value": {"id": 7}},
+    {"topic": "mixed-up", "key": "k", "value": {"id": 7}, "raw": True},
+    {"topic": "mixed-up", "key": "k", "value": None},
+]
+
 
 @pytest.fixture(scope="module")
 def served(tmp_path_factory):
     topics = [{"topic": name} for name in ("avro", "dead", "retried", "edited", "long", "open")]
-    lines = [*SCHEMA_LINES, *SALES, *topics, *({"topic": "mixed", **each} for each in MIXED)]
+    lines = [
+        *SCHEMA_LINES,
+        *SALES,
+        *MIXED_UP,
+        *topics,
+        *({"topic": "mixed", **each} for each in MIXED),
+    ]
     seed = write_seed(tmp_path_factory.mktemp("seed"), lines)
     options = "--listen=127.0.0.1:0", "--console=0", "--registry=0", f"--seed={seed}", SMALL
     with started("serve", *options) as found:
@@ -89,6 +102,13 @@ def test_the_table_names_each_format_and_whatever_it_shows_can_be_found(page, vi
         page.get_by_label("Filter").fill(text)
         page.keyboard.press("Enter")
         expect(column(page, "Offset")).to_have_text([str(offset)])
+
+
+def test_a_value_without_the_schema_id_of_its_topic_is_marked(page, visit):
+    visit("records?topic=mixed-up&start=oldest")
+    expect(column(page, "Format")).to_have_text(["Avro", "no schema id", "tombstone"])
+    visit("record?topic=mixed-up&partition=0&offset=1")
+    shows(page, "No schema id, although there is a subject mixed-up-value.")
 
 
 @pytest.mark.full

@@ -10,6 +10,7 @@ import trio
 
 from kbroker.cli.shared.remote import command_config_of
 from kbroker.cli.shared.streams.output import printable
+from kbroker.client.record_json.forms import PARTS
 from kbroker.client.records.reading import ConsumedRecord
 from kbroker.common.inputs import UserError
 from kbroker.services.registry import REGISTRY_URL_VARIABLE, require_registry
@@ -54,6 +55,11 @@ def decoder_from(arguments: argparse.Namespace) -> Decoder | None:
 def connect_registry(arguments: argparse.Namespace, purpose: str) -> Decoder:
     """Create the registry's client. Raises UserError, which may name `purpose`."""
     require_registry(purpose)
+    return registry_client(arguments)
+
+
+def registry_client(arguments: argparse.Namespace) -> Decoder:
+    """Create a client that can ask about subjects without the extra. Raises UserError."""
     from kbroker.services.registry.decoding import Decoder
     from kbroker.services.registry.login import client_login
 
@@ -61,38 +67,67 @@ def connect_registry(arguments: argparse.Namespace, purpose: str) -> Decoder:
     return Decoder(registry_url(arguments) or DEFAULT_URL, login)
 
 
-async def decode_records(
-    decoder: Decoder, records: list[ConsumedRecord], *, is_export: bool
-) -> list[ConsumedRecord]:
-    """Replace keys and values with JSON, and warn of those that do not fit their schema.
+class RecordDecoder:
+    """Replaces keys and values with JSON, and warns of those that their consumers cannot read.
 
-    For an export, they also get the fields that encode them again. Raises UserError if the registry
-    is unreachable.
+    For an export, records also get the fields that encode them again, or a `decode_error`.
     """
-    from kbroker.services.registry.decoding import Unreachable
 
-    def decode(record: DecodedRecord, part: str, content: bytes | None) -> bytes | None:
-        if content is None:
-            return None
-        try:
-            decoded = decoder.decode(content, record.schema_header(part))
-        except Unreachable as error:
-            raise UserError(str(error)) from error
-        except ValueError as error:
-            where = f"{record.topic}-{record.partition}, offset {record.offset}"
-            print(printable(f"{where}: {error}"), file=sys.stderr)
-            return content
-        if decoded is None:
-            return content
-        if is_export:
-            record.schema_fields |= decoded.schema_fields(part)
-        return decoded.text.encode()
+    def __init__(self, decoder: Decoder, *, is_export: bool) -> None:
+        self._decoder = decoder
+        self._is_export = is_export
+        self._has_subject: dict[str, bool] = {}
+        self._unknown: set[str] = set()  # subjects that could not be looked up
 
-    def decode_one(record: ConsumedRecord) -> ConsumedRecord:
-        copy = DecodedRecord(*(getattr(record, each) for each in ConsumedRecord.__slots__))
-        copy.key, copy.value = decode(copy, "key", copy.key), decode(copy, "value", copy.value)
-        return copy
+    def forget(self) -> None:
+        """Ask the registry anew for the next records."""
+        self._decoder.forget()
+        self._has_subject.clear()
 
-    return await trio.to_thread.run_sync(
-        lambda: list(map(decode_one, records)), abandon_on_cancel=True
-    )
+    async def decode(self, records: list[ConsumedRecord]) -> list[ConsumedRecord]:
+        """Raise UserError if a record has a schema id, and the registry is unreachable."""
+        from kbroker.services.registry.decoding import Unreachable
+
+        def decode_one(record: ConsumedRecord) -> ConsumedRecord:
+            copy = DecodedRecord(*(getattr(record, each) for each in ConsumedRecord.__slots__))
+            errors = []
+            for part in PARTS:
+                try:
+                    self._decode_part(copy, part)
+                except Unreachable as error:
+                    raise UserError(str(error)) from error
+                except ValueError as error:
+                    errors.append(str(error))
+            for each in errors:
+                where = f"{record.topic}-{record.partition}, offset {record.offset}"
+                print(printable(f"{where}: {each}"), file=sys.stderr)
+            if errors:
+                copy.schema_fields["decode_error"] = " ".join(errors)
+            return copy
+
+        return await trio.to_thread.run_sync(
+            lambda: list(map(decode_one, records)), abandon_on_cancel=True
+        )
+
+    def _decode_part(self, record: DecodedRecord, part: str) -> None:
+        """Replace the "key" or "value". Blocks. Raises ValueError."""
+        if (content := getattr(record, part)) is None:
+            return
+        if (decoded := self._decoder.decode(content, record.schema_header(part))) is not None:
+            setattr(record, part, decoded.text.encode())
+            if self._is_export:
+                record.schema_fields |= decoded.schema_fields(part)
+        elif self._exists(subject := f"{record.topic}-{part}"):
+            raise ValueError(
+                f"The {part} has no schema id, although there is a subject {subject!r}."
+            )
+
+    def _exists(self, subject: str) -> bool:
+        if subject not in self._has_subject and subject not in self._unknown:
+            try:
+                self._has_subject[subject] = bool(self._decoder.versions(subject))
+            except UserError as error:  # the record can be printed without the registry
+                self._unknown.add(subject)
+                problem = f"Cannot tell whether there is a subject {subject!r}. {error}"
+                print(printable(problem), file=sys.stderr)
+        return self._has_subject.get(subject, False)

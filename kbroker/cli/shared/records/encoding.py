@@ -1,5 +1,7 @@
 """The options of `produce` for schemas, and the encoding of its records.
 
+With a registry, text for a topic that has a subject is encoded or refused, unless it is `--raw`.
+
 If `produce --json` is given no registry, it looks for a topic's subject in the cluster's topic
 `_schemas`, and refuses an object or a list if the subject is there. It refuses an exported schema
 id that no registry can check too, unless the export is of this cluster.
@@ -33,11 +35,11 @@ from kbroker.client.records.schema_ids import schema_id_in
 from kbroker.common.inputs import UserError
 from kbroker.services.registry import SCHEMAS_TOPIC
 
-from .decoding import add_registry_url, connect_registry, registry_url
+from .decoding import add_registry_url, connect_registry, registry_client, registry_url
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Collection, Iterator
 
     from kbroker.client.cluster import Cluster
     from kbroker.client.record_json.notes import Notes
@@ -47,16 +49,32 @@ if TYPE_CHECKING:
 
 PAUSE_S: Final = 0.1
 LOOKUP_S: Final = 10.0  # to read the cluster's own subjects, or the original of an exported record
-_IMPLIES: Final = "implies --encode, unless --json or a subject is given"
+_IMPLIES: Final = "implies --encode, unless --json, --raw or a subject is given"
 _OPTIONS: Final = [f"{part}_{each}" for part in PARTS for each in ("subject", "version", "message")]
 _HINTS: Final = ("decimals", "skip_rules")  # options for keys and values alike
+_WITHOUT_REGISTRY: Final = {
+    Form.FRAMED: "To keep the schema ids without a check, add --keep-schema-ids.",
+    **{
+        each: "To store the records without a schema, add --raw."
+        for each in Form
+        if each.is_implied
+    },
+}
 
 
 def add_encode(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--encode",
         action="store_true",
-        help="values are JSON, to be encoded with the latest schema of the subject TOPIC-value",
+        help="values are JSON, to be encoded with the latest schema of the subject TOPIC-value "
+        "(the default if a registry is given and has that subject)",
+    )
+    parser.add_argument(
+        "--raw",
+        action="store_true",
+        help="store keys and values that name no schema unchanged, although the registry has the "
+        "subject TOPIC-key or TOPIC-value (default: they are encoded or refused, unless they have "
+        "a schema id)",
     )
     for part in reversed(PARTS):
         parser.add_argument(
@@ -100,11 +118,18 @@ def schema_context(arguments: argparse.Namespace) -> SchemaContext:
     defaults = {n: value for n in _OPTIONS if (value := getattr(arguments, n)) is not None}
     hints = {n: value for n in _HINTS if (value := getattr(arguments, n)) is not None}
     is_hinted = arguments.registry_url is not None or bool(hints)
-    encodes_values = arguments.encode or (is_hinted and not arguments.json and not defaults)
+    encodes_values = arguments.encode or (
+        is_hinted and not (arguments.json or arguments.raw or defaults)
+    )
     defaults |= hints
     has_registry = bool(encodes_values or defaults or registry_url(arguments))
     return SchemaContext(
-        arguments.topic, has_registry, defaults, encodes_values, keeps_ids=arguments.keep_schema_ids
+        arguments.topic,
+        has_registry,
+        defaults,
+        encodes_values,
+        keeps_ids=arguments.keep_schema_ids,
+        is_raw=arguments.raw,
     )
 
 
@@ -125,6 +150,16 @@ class Encoder:
     def has_no_subjects(self) -> bool:
         """Whether `choose` has found that it has nothing to refuse."""
         return self._subjects == set()
+
+    def subject_parts(self) -> Collection[str]:
+        """Return the parts for which the given registry may have the topic's subject. Blocks."""
+        if self._context.is_raw or not self._context.has_registry:
+            return ()
+        client = registry_client(self._arguments)
+        try:
+            return [each for each in PARTS if client.versions(f"{self._context.topic}-{each}")]
+        except UserError:
+            return PARTS  # a record that depends on the answer asks again, and reports the failure
 
     def choose(
         self,
@@ -153,13 +188,14 @@ class Encoder:
             is_copy = part.form is Form.FRAMED and part.schema.subject is None
             if is_copy and is_chance(part.name, part.content):
                 record = without_schema(record, part)
-        if all(each.form is Form.NAMED for each in record.unencoded):
-            return record
-        return self._ask_registry(fields, record, cluster)
+        return self.ask_registry(fields, record, cluster)
 
-    def _ask_registry(
+    def ask_registry(
         self, fields: dict[str, Any], record: GivenRecord, cluster: Cluster
     ) -> GivenRecord:
+        """Settle the parts that name no schema. Blocks, and must run in a Trio thread."""
+        if all(each.form is Form.NAMED for each in record.unencoded):
+            return record
         from kbroker.harness.control.errors import InvalidArgument
 
         chooser = self._connect()[0]
@@ -173,13 +209,12 @@ class Encoder:
             if not trio.from_thread.run(_has_original, cluster, fields, as_given):
                 raise
         except UserError as error:
-            is_copy = all(each.form is Form.FRAMED for each in record.unencoded)
-            if isinstance(error, InvalidArgument) or not is_copy:
+            hints = dict.fromkeys(_WITHOUT_REGISTRY.get(each.form) for each in record.unencoded)
+            if isinstance(error, InvalidArgument) or None in hints:
                 raise
-            hint = "To keep the schema ids without a check, add --keep-schema-ids."
-            raise UserError(f"{error} {hint}") from error
+            raise UserError(" ".join([str(error), *map(str, hints)])) from error
         self._keeps_misfits = True  # the cluster has them already
-        return self._ask_registry(fields, record, cluster)
+        return self.ask_registry(fields, record, cluster)
 
     def encode(self, record: GivenRecord) -> GivenRecord:
         """Return the record as bytes. Blocks. Raises UserError, which names the line."""
@@ -196,22 +231,18 @@ class Encoder:
             is_exported(fields) or any(map(is_json, map(fields.get, PARTS)))
         ):
             return
-        context = SchemaContext(self._arguments.topic, has_registry=True)
+        context = SchemaContext(self._arguments.topic, True, is_raw=self._context.is_raw)
         for part in json_parts(fields, record.headers, where, context):
             if not part.form.is_implied:
                 continue
             if self._subjects is None:
                 self._subjects = trio.from_thread.run(self._read_subjects, cluster)
             if (subject := part.subjects[0]) in self._subjects:
-                problem = (
+                raise UserError(
                     f"{where}: the cluster's schema registry has a subject {subject!r}. To encode "
-                    f"the {part.name} with it, add --registry-url URL."
+                    f"the {part.name} with it, add --registry-url URL. To store it without a "
+                    "schema, add --raw."
                 )
-                if part.form is Form.TEXT:
-                    problem += " To store it as text, add --exported-by kbroker."
-                elif part.form is Form.JSON:
-                    problem += " To store plain JSON, give it as a string."
-                raise UserError(problem)
 
     def _check_schema_id(
         self,

@@ -14,7 +14,7 @@ from kbroker.harness.control.activity import Activity, activity_of
 from kbroker.harness.control.failure_report import PATIENCE_S, absent_nodes
 from kbroker.harness.control.history import EVENTS_MAX, Event
 from kbroker.harness.control.operations.requests import find_entries
-from kbroker.harness.control.record_texts import decode_fields, record_text
+from kbroker.harness.control.record_texts import Decodings, decode_fields, record_text
 from kbroker.harness.control.targets import Filter
 
 from .logs import Logs
@@ -192,11 +192,11 @@ def _samples(steps: list[Step], start: int, logs: Logs) -> list[list[Record]]:
     return samples
 
 
-def _record_text(record: Record, step: Step, decoded: dict[bytes, str], logs: Logs) -> str:
+def _record_text(record: Record, step: Step, decoded: Decodings, logs: Logs) -> str:
     is_unusual = abs(record.timestamp / 1000 - step.first_s) > USUAL_AGE_S
     timestamp = f"timestamp {record.timestamp}, " if is_unusual else ""
     mark = " (aborted)" * logs.is_aborted(f"{step.topic}-{step.partition}", record.offset)
-    return f"{record.offset}{mark}: {timestamp}{record_text(record, decoded)}"
+    return f"{record.offset}{mark}: {timestamp}{record_text(record, step.topic or '', decoded)}"
 
 
 def _row(step: Step, zero_s: float, samples: list[str]) -> Row:

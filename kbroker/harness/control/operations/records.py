@@ -29,6 +29,7 @@ from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.interfaces import Registry
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.polling import wait_until
+from kbroker.harness.control.record_texts import subject_parts
 from kbroker.harness.control.results import NewBatch, NewGap, NewRecord, NewTransaction
 from kbroker.harness.control.seed import (
     NEEDS_REGISTRY,
@@ -68,14 +69,24 @@ async def produce(
     value_subject: Annotated[
         str | None, About("values are JSON for the schema of this subject")
     ] = None,
+    raw: Annotated[
+        bool, About("do not encode with the subjects TOPIC-key and TOPIC-value")
+    ] = False,
 ) -> Fields:
     """Write records, and wait until all replicas in sync have them.
+
+    If the registry has a subject for the topic, JSON is encoded with it, and other keys or values
+    without a schema id are refused.
 
     Returns `warnings` if that creates a topic whose name is close to that of another.
     """
     subjects = {"key_subject": key_subject, "value_subject": value_subject}
     defaults = {name: each for name, each in subjects.items() if each is not None}
-    context = SchemaContext(topic, hub.registry is not None, defaults)
+    context = SchemaContext(topic, hub.registry is not None, defaults, is_raw=raw)
+    if hub.registry is not None and not raw:
+        found = await hub.registry.subjects()
+        parts = PARTS if found is None else subject_parts(found, topic)
+        context = context._replace(subject_parts=parts)
     given = _parse_entries(records, partition, context)
     if part := next((part for each in records_of(given) for part in each.unencoded), None):
         registry = _registry(hub, f"{part.where} names a schema.")

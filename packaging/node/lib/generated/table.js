@@ -8,7 +8,7 @@ exports.START_OPTIONS = {"nodes": "int64", "topics": "string[]", "settings": "st
 /** @type {Record<string, import("../codec.js").Struct>} */
 exports.STRUCTS = {
   "Header": {"isArray": true, "fields": {"name": "string", "value": "bytes"}},
-  "NewRecord": {"isArray": false, "fields": {"value": "bytes", "key": "bytes", "headers": "Header[]", "partition": "int32", "timestamp": "int64", "key_subject": "string", "key_version": "int32", "key_message": "string", "value_subject": "string", "value_version": "int32", "value_message": "string", "decimals": "string", "skip_rules": "boolean"}},
+  "NewRecord": {"isArray": false, "fields": {"value": "content", "key": "content", "headers": "Header[]", "partition": "int32", "timestamp": "int64", "key_subject": "string", "key_version": "int32", "key_message": "string", "value_subject": "string", "value_version": "int32", "value_message": "string", "decimals": "string", "skip_rules": "boolean", "raw": "boolean"}},
   "NewGap": {"isArray": false, "fields": {"gap": "int32", "partition": "int32"}},
   "NewTransaction": {"isArray": false, "fields": {"transaction": "string", "records": "NewRecord[]", "partition": "int32", "id": "string"}},
   "NewBatch": {"isArray": false, "fields": {"batch": "NewRecord[]", "partition": "int32", "compression": "string", "skipped": "int64", "removed_first": "int32", "removed_between": "int32", "removed_last": "int32", "append_time": "int64", "delete_horizon": "int64", "timestamps": "boolean", "padded_bytes": "int32", "marker": "boolean", "format": "int32"}},
@@ -33,7 +33,7 @@ exports.STRUCTS = {
 /** @type {Record<string, import("../codec.js").Operation>} */
 exports.OPERATIONS = {
   "create_topics": {"required": {"topics": "string[]"}, "optional": {}},
-  "produce": {"required": {"topic": "string", "records": "NewRecord|NewGap|NewTransaction|NewBatch[]"}, "optional": {"partition": "int64", "key_subject": "string", "value_subject": "string"}},
+  "produce": {"required": {"topic": "string", "records": "NewRecord|NewGap|NewTransaction|NewBatch[]"}, "optional": {"partition": "int64", "key_subject": "string", "value_subject": "string", "raw": "boolean"}},
   "records": {"required": {"topic": "string"}, "optional": {"partition": "int64", "uncommitted": "boolean", "decode": "boolean"}, "result": "StoredRecord[]", "field": "records"},
   "requests": {"required": {}, "optional": {"api": "string", "node": "int64", "topic": "string", "partition": "int64", "group": "string", "client_id": "string", "transactional_id": "string", "failed": "boolean", "last": "int64"}, "result": "Request[]", "field": "requests"},
   "findings": {"required": {}, "optional": {"running": "boolean", "clear": "boolean"}, "result": "Findings"},

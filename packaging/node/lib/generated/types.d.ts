@@ -36,10 +36,10 @@ export interface NewHeader {
   value: Bytes | null;
 }
 
-/** A record to write. The timestamp is in milliseconds since the Unix epoch. With a subject, a version or a Protobuf message, the key or value is JSON text for that schema. If `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding. With `skip_rules`, it is written unchanged although a rule of its schema encrypts or changes it. */
+/** A record to write. The timestamp is in milliseconds since the Unix epoch. With a subject, a version or a Protobuf message, the key or value is JSON for that schema. So it is if the topic has a subject, unless it has a schema id already or the record is `raw`. If `decimals` is "bytes", its Avro decimals are as in Avro's JSON encoding. With `skip_rules`, it is written unchanged although a rule of its schema encrypts or changes it. */
 export interface NewRecord {
-  value: Bytes | null;
-  key?: Bytes | null | undefined;
+  value: Bytes | object | null;
+  key?: Bytes | object | null | undefined;
   headers?: ReadonlyArray<NewHeader> | Record<string, Bytes | null> | null | undefined;
   partition?: number | null | undefined;
   timestamp?: number | null | undefined;
@@ -51,6 +51,7 @@ export interface NewRecord {
   valueMessage?: string | null | undefined;
   decimals?: string | null | undefined;
   skipRules?: boolean | null | undefined;
+  raw?: boolean | null | undefined;
 }
 
 /** Offsets to leave without records, as compaction does. */
@@ -300,6 +301,8 @@ export interface Operations {
     keySubject?: string | undefined;
     /** values are JSON for the schema of this subject */
     valueSubject?: string | undefined;
+    /** do not encode with the subjects TOPIC-key and TOPIC-value */
+    raw?: boolean | undefined;
   }): Promise<void>;
   /** Read a whole topic as `records`, ordered by partition and offset. */
   records(topic: string, options?: {

@@ -90,7 +90,7 @@ def test_a_random_topic_arrives_equal(move, shell, source, target, entries, conf
     Http(target.registry_url).register(renamed, record(renamed))  # so that the ids differ
     source.create_topics([f"{topic}:5:{','.join(map('='.join, configs.items()))}"])
     subjects = register_orders(source, topic, kind)
-    source.produce(topic, [with_orders(each, subjects) for each in entries])
+    source.produce(topic, [with_orders(each, subjects) for each in entries], raw=True)
 
     move(topic, then=[f"--rename={topic}={renamed}"])
 

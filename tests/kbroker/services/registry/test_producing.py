@@ -68,7 +68,8 @@ def test_json_for_a_subject_is_refused_if_the_registry_is_not_given(served, run,
     ("export", "status", "ending"),
     [
         ({"Partition": 0, "Offset": 0, "Value": ORDER}, 1, "add --registry-url URL."),
-        ({"offset": 0, "value": ORDER}, 1, "To store it as text, add --exported-by kbroker."),
+        ({"offset": 0, "value": ORDER}, 1, "To store it without a schema, add --raw."),
+        ({"offset": 0, "value": ORDER, "raw": True}, 0, ""),
         ({"offset": 0, "value": ORDER, "exported_by": "kbroker"}, 0, ""),
     ],
 )
@@ -343,8 +344,8 @@ def test_the_key_of_the_options_replaces_a_lines_key_and_its_schema(served, run)
     assert contents(served, "keyed")[0][:3] == (b"k", b"\0\0\0\0\7\2v", [("h", b"1")])
 
 
-def test_json_lines_with_a_registry_url_encode_only_what_is_json(served, run):
-    lines = ['{"value": "{ }"}', '{"value": {"id": 1}}']
+def test_json_lines_with_a_registry_url_encode_all_but_raw_records(served, run):
+    lines = ['{"value": "{ }", "raw": true}', '{"value": {"id": 1}}']
     url = f"--registry-url={served.registry_url}"
     schema_id = Http(served.registry_url).register("some-value", "{}", "JSON")
     assert run("produce", "some", "--json", url, lines=lines)[0] == 0

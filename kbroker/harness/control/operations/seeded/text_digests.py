@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 _DEFAULT_FIELDS: Final = frozenset(
     (
         *("key_subject", "key_version", "key_message", "decimals", "skip_rules"),
-        *("value_subject", "value_version", "value_message", "keep_schema_ids"),
+        *("value_subject", "value_version", "value_message", "keep_schema_ids", "raw"),
         *("exported_by", "key_encoding", "value_encoding", "missing_value", "large_numbers"),
     )
 )

@@ -71,7 +71,7 @@ function remember(name, value) {
 }
 
 /** Return the `subjects` of a topic's key and value, perhaps with an `error`, or null without a registry. */
-async function registryFor(topic) {
+export async function registryFor(topic) {
   try {
     return (await call("about")).has_registry ? { subjects: await call("schemas.topic", { topic }) } : null;
   } catch (error) {

@@ -7,7 +7,7 @@ import { conditions, recordFilter } from "./filter.js";
 import { content, count, number, size, time, visible } from "./format.js";
 import { checkbox, dialog, filters, numberInput, position, select, valuesOf } from "./forms.js";
 import { Omissions } from "./omissions.js";
-import { produceAgain } from "./produce.js";
+import { produceAgain, registryFor } from "./produce.js";
 import { href, numeric } from "./route.js";
 import { topicHeading } from "./topics.js";
 import { badge, button, commas, empty, facts, link, problem, progressBar, repeat, section, state, table, tableRow, warnings, writeButton } from "./widgets.js";
@@ -217,6 +217,7 @@ class RecordList {
 }
 
 function columns({ topic, format, uncommitted }) {
+  const registry = registryFor(topic);
   function offsetLink({ partition, offset }) {
     const query = { topic, partition, offset, format };
     // A dialog keeps the list's position; the link itself can be copied or opened in a new tab.
@@ -234,16 +235,27 @@ function columns({ topic, format, uncommitted }) {
     ["Offset", offsetLink, "number"],
     ...(uncommitted ? [["Transaction", (each) => each.transaction && state(each.transaction)]] : []),
     ["Key", (each) => content(each.key, format), "mono clip key"],
-    ["Format", formats, "format double"],
+    ["Format", (each) => formats(each, registry), "format double"],
     ["Value", (each) => content(each.value, format), "mono clip wide"],
     ["Headers", (each) => [commas(each.headers.map(header)), each.header_count > each.headers.length && "…"], "mono clip"],
   ];
 }
 
 /** Name the format of the value, and that of a key with a schema. */
-function formats({ key, value }) {
+function formats({ key, value }, registry) {
   const name = (field) => (field.error ? badge("not decoded", "warning") : badge(field.format, field.schema_id && "good"));
-  return [value ? name(value) : badge("tombstone"), key?.schema_id && h("small", {}, `key: ${key.format}`)];
+  return [
+    withoutSchemaId(registry, "value", value, () => badge("no schema id", "warning"), value ? name(value) : badge("tombstone")),
+    withoutSchemaId(registry, "key", key, () => h("small", {}, "key: no schema id"), key?.schema_id && h("small", {}, `key: ${key.format}`)),
+  ];
+}
+
+/** Show `usual`, and then `mark(subject)` if the part lacks its subject's id. Records do not wait for the registry. */
+function withoutSchemaId(registry, part, field, mark, usual) {
+  if (!field || field.schema_id || field.error) return usual;
+  const slot = h("span", { class: "slot" }, usual);
+  registry.then((found) => found?.subjects[part] && show(slot, mark(found.subjects[part])));
+  return slot;
 }
 
 /** Return the buttons of an opened record. They fetch all of it, since the page may show only a part. */
@@ -272,9 +284,11 @@ export function recordPage({ query, about }) {
 
 function detail({ topic, partition, offset, format }) {
   const where = { topic, partition: numeric(partition), offset: numeric(offset) };
+  const registry = registryFor(topic);
   const part = (title, field) => section(
     [title, field && h("small", {}, ` ${size(field.size)}, ${field.format}`, field.schema_id && `, decoded with schema ${field.schema_id}`)],
     field?.error && problem(`Not decoded. ${field.error}`, "warning"),
+    withoutSchemaId(registry, title.toLowerCase(), field, (subject) => problem(`No schema id, although there is a subject ${subject}.`, "warning")),
     field?.is_truncated && problem("Only the beginning is shown. kbroker consume prints all of it.", "warning"),
     h("pre", { class: "card" }, content(field, format, true)));
   const headers = [["Name", ([name]) => name, "mono wrap"], ["Value", ([, value]) => content(value, format), "mono wrap"]];

@@ -1,11 +1,13 @@
 package io.kbroker;
 
+import java.time.temporal.TemporalAccessor;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 
 /** Reads and writes the JSON of the host protocol, so that the library needs no dependency. */
 final class Json {
@@ -34,9 +36,18 @@ final class Json {
         return out.toString();
     }
 
+    /** Returns the JSON of a record's key or value, or null for null. */
+    static String text(Object value) {
+        return value == null ? null : write(value);
+    }
+
     private static void write(Object value, StringBuilder out) {
-        if (value instanceof String string) {
-            quote(string, out);
+        if (value instanceof Enum<?> constant) {
+            quote(constant.name(), out);
+        } else if (value instanceof String || value instanceof UUID || value instanceof TemporalAccessor) {
+            quote(value.toString(), out);
+        } else if (value instanceof Record record) {
+            write(components(record), out);
         } else if (value instanceof byte[] bytes) {
             out.append("{\"base64\":\"").append(Base64.getEncoder().encodeToString(bytes)).append("\"}");
         } else if (value instanceof Map<?, ?> map) {
@@ -63,6 +74,22 @@ final class Json {
         } else {
             throw new InvalidArgumentException("A " + value.getClass().getName() + " cannot be sent as JSON.");
         }
+    }
+
+    private static Map<String, Object> components(Record record) {
+        var fields = new LinkedHashMap<String, Object>();
+        for (var each : record.getClass().getRecordComponents()) {
+            var accessor = each.getAccessor();
+            accessor.trySetAccessible(); // a test's records are rarely public
+            try {
+                fields.put(each.getName(), accessor.invoke(record));
+            } catch (ReflectiveOperationException error) {
+                var refusal = new InvalidArgumentException("Cannot call " + accessor + ". Use a Map.");
+                refusal.initCause(error);
+                throw refusal;
+            }
+        }
+        return fields;
     }
 
     private static void quote(String string, StringBuilder out) {

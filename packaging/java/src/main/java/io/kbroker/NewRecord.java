@@ -3,8 +3,13 @@ package io.kbroker;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
 
-/** A record to write. Strings are written as UTF-8, and the timestamp is in milliseconds since the Unix epoch. */
+/**
+ * A record to write. Strings are written as UTF-8, and maps, lists and Java records as JSON. If the registry has a
+ * subject for the topic, JSON is encoded with it, unless the record is raw. The timestamp is in milliseconds since the
+ * Unix epoch.
+ */
 public final class NewRecord extends Arguments<NewRecord> implements NewEntry {
     private final List<List<Object>> headers = new ArrayList<>();
 
@@ -17,6 +22,21 @@ public final class NewRecord extends Arguments<NewRecord> implements NewEntry {
 
     /** Returns a record with this value. */
     public static NewRecord of(byte[] value) {
+        return new NewRecord().value(value);
+    }
+
+    /** Returns a record with this value as JSON. */
+    public static NewRecord of(Map<?, ?> value) {
+        return new NewRecord().value(value);
+    }
+
+    /** Returns a record with this value as JSON. */
+    public static NewRecord of(List<?> value) {
+        return new NewRecord().value(value);
+    }
+
+    /** Returns a record with this value as JSON. */
+    public static NewRecord of(Record value) {
         return new NewRecord().value(value);
     }
 
@@ -42,9 +62,21 @@ public final class NewRecord extends Arguments<NewRecord> implements NewEntry {
 
     public NewRecord value(String value) { return set("value", value); }
 
+    public NewRecord value(Map<?, ?> value) { return set("value", Json.text(value)); }
+
+    public NewRecord value(List<?> value) { return set("value", Json.text(value)); }
+
+    public NewRecord value(Record value) { return set("value", Json.text(value)); }
+
     public NewRecord key(byte[] key) { return set("key", key); }
 
     public NewRecord key(String key) { return set("key", key); }
+
+    public NewRecord key(Map<?, ?> key) { return set("key", Json.text(key)); }
+
+    public NewRecord key(List<?> key) { return set("key", Json.text(key)); }
+
+    public NewRecord key(Record key) { return set("key", Json.text(key)); }
 
     public NewRecord partition(int partition) { return set("partition", partition); }
 
@@ -65,5 +97,7 @@ public final class NewRecord extends Arguments<NewRecord> implements NewEntry {
     public NewRecord decimals(String decimals) { return set("decimals", decimals); }
 
     public NewRecord skipRules(boolean skipRules) { return set("skip_rules", skipRules); }
+
+    public NewRecord raw(boolean raw) { return set("raw", raw); }
     // Generated up to here.
 }

@@ -71,6 +71,9 @@ public abstract class Operations extends Caller {
 
         /** Values are JSON for the schema of this subject. */
         public ProduceOptions valueSubject(String valueSubject) { return set("value_subject", valueSubject); }
+
+        /** Do not encode with the subjects TOPIC-key and TOPIC-value. */
+        public ProduceOptions raw(boolean raw) { return set("raw", raw); }
     }
 
     /** Read a whole topic, ordered by partition and offset. */
