@@ -269,6 +269,11 @@ def confirmation_of(drill: DrillResult) -> str:
     return f"It failed again in {drill.failures} of {repeats} on a fresh service."
 
 
+def is_unexplained(finding: DrillFinding) -> bool:
+    """Return True if reports must say that a finding's cause is unknown."""
+    return finding.rule in OWN_RULES and not (finding.cause or finding.is_of_setup)
+
+
 def may_be_several(bug: DrillBug) -> bool:
     """Return True if `bug` lists harm in several scenarios that no diagnosis ties together."""
     has_cause = (e.cause or e.library_bug or e.rule not in OWN_HARMS for e in bug.example.findings)

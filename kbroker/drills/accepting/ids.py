@@ -27,8 +27,8 @@ _MISTAKES: Final = """
     failed-write-done failed-write-done-at-exit failed-write-skipped:commit
     failed-write-skipped:response fenced-producer-kept former-owner-not-fenced gives-up
     handles-repeated-call:* handles-repeated-record:* key-in-parallel latest-after-out-of-range
-    latest-without-commits latest-without-offset lost-on-the-way:* missing-topic:*
-    new-group-id:counts new-group-id:handles new-group-id:skips no-commit-at-stop
+    latest-despite-commits latest-without-commits latest-without-offset lost-on-the-way:*
+    missing-topic:* new-group-id:counts new-group-id:handles new-group-id:skips no-commit-at-stop
     no-fetch-after-offset-fetch no-key no-shared-group offsets-ignored:beginning
     offsets-ignored:end partition-left-out partition-not-by-key redelivery:output
     redelivery:result rereads-without-commits response-before-work:output

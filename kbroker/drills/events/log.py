@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
     from kbroker.client.cluster import TopicPartition
-    from kbroker.drills.faults.events import DrillEvent, Event
+    from kbroker.drills.faults.events import DrillEvent, Event, GroupOffset
 
 STEPS_MAX: Final = 50_000  # older ones are forgotten
 RECORDS_MAX: Final = 1000  # marks are kept for only so many records of a batch
@@ -57,7 +57,9 @@ class EventLog:
         self.forgotten_s = float("-inf")  # steps up to this time may be missing
         self._steps: deque[Step] = deque(maxlen=STEPS_MAX)
         # End offsets from ListOffsets, until the next fetch.
-        self._latest: dict[TopicPartition, int] = {}
+        self._latest: dict[TopicPartition, events.Listed] = {}
+        self._committed: dict[TopicPartition, int] = {}  # by the last commit or OffsetFetch
+        self._asked: set[str] = set()  # the topics in OffsetFetch requests
         self._fetched: dict[TopicPartition, int] = {}  # the offset after the highest one fetched
         self._pending: dict[str, list[Wrote | Committed]] = {}  # by transactional id
         self._epochs: dict[str, int] = {}  # the first epoch of each id's newest producer
@@ -88,6 +90,8 @@ class EventLog:
             self._steps.append(event)
         if isinstance(event, Truncated):
             self._fetched[event.where] = min(self._fetched.get(event.where, 0), event.end)
+        elif isinstance(event, Committed) and not event.failure:
+            self._committed[event.where] = event.offset
         elif isinstance(event, AllInstancesEnded) and self._connections:
             self._dead, self._connections = self._connections, set()
         self._tell(event)
@@ -109,10 +113,12 @@ class EventLog:
                 self._connections.add(event.by.connection)
                 self._dead.discard(event.by.connection)
             case events.Listed() if event.is_latest:
-                self._latest[event.place[:2]] = event.offset
-            case events.Fetching() if self._latest.pop(event.place[:2], None) == event.offset:
-                kind = Skipped if event.offset else BegunAtEnd
-                self.add(kind(time_s, event.place[:2], event.offset))
+                self._latest[event.place[:2]] = event
+            case events.Resumed():
+                self._committed[event.place[:2]] = event.offset
+                self._asked.add(event.place.topic)
+            case events.Fetching():
+                self._on_fetching(event)
             case events.Written():
                 self._on_written(event)
             case events.Committed():
@@ -136,6 +142,21 @@ class EventLog:
     def _tell(self, event: Event) -> None:
         for listen in self.listeners:
             listen(event)
+
+    def _on_fetching(self, event: events.Fetching) -> None:
+        time_s, where = event.by.time_s, event.place[:2]
+        if (latest := self._latest.pop(where, None)) is None or latest.offset != event.offset:
+            return
+        if event.offset:
+            self.add(Skipped(time_s, where, event.offset, self._group_offset(latest)))
+        else:
+            self.add(BegunAtEnd(time_s, where, event.offset))
+
+    def _group_offset(self, latest: events.Listed) -> GroupOffset:
+        offset = self._committed.get(latest.place[:2], events.NO_OFFSET)
+        if offset < 0:
+            return "none" if latest.place.topic in self._asked else "unasked"
+        return "valid" if latest.log_start_offset <= offset <= latest.offset else "out of range"
 
     def _on_fenced(self, event: events.Fenced) -> None:
         # Count each replaced producer once. If the newest producer is fenced, its transaction has

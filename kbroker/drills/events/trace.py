@@ -31,7 +31,7 @@ from kbroker.drills.faults.events import (
 from kbroker.drills.faults.moments import Site
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
 
@@ -88,7 +88,6 @@ class Trace:
     is_shared: bool = False
     # Its partition has records that were never fetched, although others were fetched since.
     is_passed_over: bool = False
-    committed: Collection[TopicPartition] = ()  # the partitions with a commit before the round
     waited_s: float = 0.0  # since its last step
     later_rounds: int = 0
     # The rest is only for a system.
@@ -138,6 +137,12 @@ class Trace:
             return [*self.of(Fed)]
         last = self.locations[-1]
         return [e for e in self.of(Fetched) if e.where == last.where and last.offset in e.offsets]
+
+    @property
+    def skip(self) -> Skipped | None:
+        """The consumer's last jump past the record, unless it was delivered after that."""
+        delivered_s = max((each.time_s for each in self.deliveries), default=-EVER)
+        return next(reversed(self.of(Skipped, delivered_s)), None)
 
     @property
     def is_in_share_group(self) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol, TypeAlias
 
 from kbroker.harness.check import events as checker
 
@@ -21,6 +21,9 @@ if TYPE_CHECKING:
     from .moments import Callee, Link
 
 Partition: TypeAlias = tuple[str, int]
+# A group's committed offset in a partition. With "unasked" there is none, but the service could not
+# know that, since it has never sent OffsetFetch for the topic.
+GroupOffset: TypeAlias = Literal["valid", "out of range", "none", "unasked"]
 
 
 class Cause(Protocol):
@@ -92,6 +95,7 @@ class Skipped(Step):
 
     where: Partition
     offset: int
+    committed: GroupOffset = "none"  # at that time
 
 
 @dataclass(slots=True, eq=False)

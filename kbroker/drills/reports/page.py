@@ -235,7 +235,9 @@ def _finding(finding: DrillFinding, drills: Sequence[str] = ()) -> Element:
     cause = ("Likely mistake" if finding.rule in wording.OWN_RULES else "Cause", finding.cause)
     if finding.library_bug:
         cause = ("Known bug", finding.library_bug)
-    name = ("Id" if cause[1] else "Symptom", finding.id)
+    elif wording.is_unexplained(finding):
+        cause = ("Cause", "unknown")
+    name = ("Id" if finding.cause else "Symptom", finding.id)
     fix = ("Fix", finding.fix)
     if finding.headline:
         title = element("h3", badge, " ", rule, " ", one_line(finding.headline), class_="headline")

@@ -259,8 +259,8 @@ def _advice_lines(finding: DrillFinding) -> list[str]:
     elif finding.cause:
         label = "Likely mistake: " if finding.rule in wording.OWN_RULES else ""
         lines.append(label + _with_id(finding.cause, finding))
-    elif finding.id:
-        lines.append(f"Symptom: {one_line(finding.id)}")
+    elif wording.is_unexplained(finding):
+        lines.append(_with_id("The cause is unknown.", finding))
     if finding.fix:
         lines.append(f"Fix: {one_line(finding.fix)}")
     return lines

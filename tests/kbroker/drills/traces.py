@@ -28,6 +28,9 @@ STEPS = {
     "fetch": lambda t: events.Fetched(t, IN, range(15, 20)),
     "other-fetch": lambda t: events.Fetched(t, IN, range(18, 20)),
     "skip": lambda t: events.Skipped(t, IN, 20),
+    "skip-committed": lambda t: events.Skipped(t, IN, 20, "valid"),
+    "skip-unasked": lambda t: events.Skipped(t, IN, 20, "unasked"),
+    "skip-deleted": lambda t: events.Skipped(t, IN, 20, "out of range"),
     "commit": lambda t: commit(t, IN, 18),
     "short-commit": lambda t: commit(t, IN, 17),
     "failed-commit": lambda t: commit(t, IN, 18, "NOT_COORDINATOR"),
@@ -86,9 +89,10 @@ def steps(words):
     return [STEPS[word](float(at)) for at, word in enumerate(words.split(), 1)]
 
 
-def trace(words, is_exact=True, name="o17", **fields):
+def trace(words, is_exact=True, name="o17", has_aborted_twin=False, **fields):
     location = None if "feed" in words else Location(IN, 17)
     subject = Subject(name, location, RECORD, frozenset(OWN), is_exact) if name else Subject()
+    subject = subject._replace(has_aborted_twin=has_aborted_twin)
     chosen, locations = steps_of(subject, steps(words), 0, EVER)
     shared = is_shared(locations, steps(words))
     return Trace(subject=subject, steps=chosen, locations=locations, is_shared=shared, **fields)

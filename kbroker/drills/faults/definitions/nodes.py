@@ -114,7 +114,8 @@ SILENT_NODE: Final = replace(
     hints=Hints(
         why_stuck=(
             "waits-for-silent-node",
-            "The service keeps waiting for a silent node, although another node has taken over.",
+            "The service does not go on after a node has fallen silent, although another has taken "
+            "over. It may still be waiting for the silent node.",
             "give each request a timeout, and let the client refresh its metadata more often",
         )
     ),
@@ -212,7 +213,8 @@ FIRST_NODE_SILENT: Final = replace(
     hints=Hints(
         why_never_reads=(
             "waits-for-silent-bootstrap",
-            "At its start, the service waits for a silent bootstrap server, and tries no other.",
+            "The service does not begin to read while its first bootstrap server is silent, "
+            "although the others respond.",
             "start with another address first if a start fails, or give it one address of a load "
             "balancer that checks the brokers",
         )

@@ -6,7 +6,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from kbroker.drills.events.trace import Trace
-from kbroker.drills.faults.events import Acknowledged, Committed, ProcessChange, Skipped, Wrote
+from kbroker.drills.faults.events import Acknowledged, Committed, ProcessChange, Wrote
+from kbroker.drills.faults.fault import Target
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -31,6 +32,17 @@ class Evidence:
     def bad_value(self) -> str | None:
         """The kind of bad record that the drill inserted into the input, or None."""
         return self.observed.scenario.bad_record if self.observed.unreached is None else None
+
+    @property
+    def has_failure(self) -> bool:
+        """True if a fault acts on a call, a process or the cluster, and not just on the input."""
+        scenario = self.observed.scenario
+        return bool(scenario.of(Target.CALL) or scenario.of(Target.SYSTEM))
+
+    @property
+    def has_fetched_again(self) -> bool:
+        """True if the service has fetched this record, or else any of its input, a second time."""
+        return bool(self.trace.deliveries[1:] or self.service.summary.rewinds)
 
     @property
     def is_of_one_input(self) -> bool:
@@ -62,8 +74,8 @@ class Evidence:
     @property
     def has_ignored_offsets(self) -> bool:
         """True if the service skipped past its committed offset after a failed OffsetFetch."""
-        skipped = {each.where for each in self.trace.of(Skipped)}
-        return self.has_failed_offset_fetch and not skipped.isdisjoint(self.trace.committed)
+        skip = self.trace.skip
+        return self.has_failed_offset_fetch and skip is not None and skip.committed == "valid"
 
     @property
     def stored(self) -> list[Wrote]:

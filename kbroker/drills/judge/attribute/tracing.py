@@ -21,7 +21,7 @@ from kbroker.drills.events.trace import (
     steps_of,
     truncations_in,
 )
-from kbroker.drills.faults.events import Called, Committed, Fetched
+from kbroker.drills.faults.events import Called, Fetched
 from kbroker.drills.faults.fault import Exemption
 from kbroker.drills.judge.compare.outputs import is_of_lines, lines_of, readable
 
@@ -232,13 +232,6 @@ class Traces:
             has_blind_calls=bool(calls) and not any(each.marks for each in calls),
             is_shared=is_shared(locations, self._steps),
             is_passed_over=bool(locations) and locations[-1].where in self._passed_over,
-            committed={
-                each.where
-                for each in known
-                if isinstance(each, Committed)
-                and not each.failure
-                and each.time_s < observed.began_s
-            },
             waited_s=self._start.observed_s - (steps[-1].time_s if steps else observed.began_s),
             later_rounds=self._round_count - observed.number,
         )

@@ -51,18 +51,21 @@ _NOT_RUN: Final = re.compile(
 )
 
 
-def baseline_failure(options: Options, baseline: BaselineRound, topic: str) -> DrillFinding | None:
+def baseline_failure(
+    options: Options, baseline: BaselineRound, inputs: Sequence[str]
+) -> DrillFinding | None:
     """Return an error if the service did not work properly in a run without faults, or else None.
 
-    `topic` names the input topics, for the message.
+    `inputs` are the input topics. An error has no `cause` unless the run has shown it.
     """
+    topic = ", ".join(inputs)
     symptom = f"never read {topic}" if options.feed is None else "never took its input"
     if failed := failed_start(baseline.observed, baseline.unstarted, symptom):
         return failed
     if absent := absent_service(baseline.observed, baseline.silent):
         return absent
     observed = _with_slowest_as_target(baseline.observed)
-    found = _own_failure(options, replace(baseline, observed=observed), topic)
+    found = _own_failure(options, replace(baseline, observed=observed), inputs)
     if found is None and (violation := observed.violation) is not None:
         if violation.status in _NOT_RUN_STATUSES or _NOT_RUN.search(violation.failure):
             message = f"The command of --invariant {violation.failure}"
@@ -83,10 +86,12 @@ def _with_slowest_as_target(observed: Observations) -> Observations:
     return observed if name is None else replace(observed, target=name, is_consumed=False)
 
 
-def _own_failure(options: Options, baseline: BaselineRound, topic: str) -> DrillFinding | None:
-    observed = baseline.observed
+def _own_failure(
+    options: Options, baseline: BaselineRound, inputs: Sequence[str]
+) -> DrillFinding | None:
+    observed, topic = baseline.observed, ", ".join(inputs)
     if not baseline.has_read:
-        return _never_read(baseline, topic)
+        return _never_read(options, baseline, inputs)
     if observed.results_failures:
         return replace(results_failed(observed.results_failures), is_of_setup=True)
     if baseline.skipped_topics:
@@ -103,16 +108,19 @@ def _own_failure(options: Options, baseline: BaselineRound, topic: str) -> Drill
         return command_error(
             f"The service was still writing results after {observed.limit_s:.0f} s, although it "
             "had consumed the seed.",
-            "It writes by a timer, or reads its own output in a circle.",
-            "turn that off for the drills, or leave that topic out with --ignore",
+            "",
+            "if it writes by a timer or reads its own output in a circle, turn that off for the "
+            "drills, or leave that topic out with --ignore",
         )
     if not is_done and (stopped := _stopped_fetching(baseline)):
         return stopped
     if not is_done and (baseline.outputs or not observed.is_consumed):
         finding = stuck(Part(observed=observed, service=observed.hit), [])
+        if finding.diagnoses[0].id:  # the checker has seen the cause
+            return finding
         return replace(
             finding,
-            cause="The service cannot work through the seed, even without any fault.",
+            cause="",
             fix="see its output, check that the seed has the format that it reads, or raise "
             "--patience",
         )
@@ -131,23 +139,24 @@ def _stopped_fetching(baseline: BaselineRound) -> DrillFinding | None:
     observed = baseline.observed
     if observed.end != "stuck" or observed.hit.exit is not None:
         return None
+    cause = "Its consumer's loop has ended or hangs without any fault, and the process lives on."
     if observed.target in baseline.have_left:
-        sign = "its consumer is no longer in its group"
+        sign = "has stopped fetching: its consumer is no longer in its group"
     elif baseline.fetched_topics and not observed.hit.is_polling:
-        sign = "it sends no more requests for records"
+        sign = "has stopped fetching: it sends no more requests for records"
     elif (
         observed.number > 1
         and observed.is_consumed
         and not (baseline.outputs or baseline.is_committed)
     ):
-        sign = "it had results at first, and now only its client library still fetches"
+        # A client library may fetch by itself, so that does not show whether the loop runs.
+        sign, cause = "had results at first, but now fetches records without any", ""
     else:
         return None
     return own_finding(
         "stuck",
-        f"The service has stopped fetching: {sign}. It made no progress for "
-        f"{observed.limit_s:.0f} s.",
-        cause="Its consumer's loop has ended or hangs without any fault, and the process lives on.",
+        f"The service {sign}. It made no progress for {observed.limit_s:.0f} s.",
+        cause=cause,
         fix="see its output, keep polling, and exit the process if the loop ends; if it is only "
         "slow, raise --patience",
     )
@@ -192,7 +201,7 @@ def baseline_difference(
     owners = {*map(expected_results.owner, outputs)}
     usual_owners = {position for position, _ in expected_results.expected_places}
     are_of_same_records = owners == usual_owners and None not in owners
-    error_id = ""
+    error_id = remark = ""
     varying = next(find_varying(ones, others, expected.identify), None)
     if second.lines_before and any(map(is_of_lines, sources)) and varying is None:
         how = f", and {_lines_before(second)}"
@@ -215,17 +224,14 @@ def baseline_difference(
     else:
         how = f": {len(ones)} with the seed written at once, and {len(others)} with it in portions"
         error_id = _BY_TIMING
-        cause = (
-            "The results depend on timing, as batches and windows do, or on the run before. Or the "
-            f"service loses or duplicates records without any fault. {CANNOT_JUDGE}"
-        )
+        cause, remark = "", f" {CANNOT_JUDGE}"
         fix = (
             "if it merges records, list their ids in each result, and check with --invariant that "
             "no id of the input is missing. If each result replaces the one before of its key, "
             f"give its topic cleanup.policy=compact in the seed. Otherwise {_SETUP_FIX}"
         )
     headline = "Two baseline runs had different results"
-    found = command_error(f"{headline}{how}.", cause, fix, headline=f"{headline}.")
+    found = command_error(f"{headline}{how}.{remark}", cause, fix, headline=f"{headline}.")
     return replace(found, id=error_id, results=[*map(str, odd[:RESULTS_MAX])], count=len(odd))
 
 
@@ -239,7 +245,8 @@ def _has_harm(expected_results: ExpectedResults, page: Page) -> bool:
     return bool(differences.missing or duplicated)
 
 
-def _never_read(baseline: BaselineRound, topic: str) -> DrillFinding:
+def _never_read(options: Options, baseline: BaselineRound, inputs: Sequence[str]) -> DrillFinding:
+    topic, fetched = ", ".join(inputs), baseline.fetched_topics
     if baseline.observed.hit.exit is not None:
         return exit_finding(
             f"The service never read {topic}.", baseline.observed.hit, has_started=True
@@ -248,17 +255,14 @@ def _never_read(baseline: BaselineRound, topic: str) -> DrillFinding:
         f"The service did not read all partitions of {topic} within "
         f"{baseline.observed.limit_s:.0f} s."
     )
-    if others := [each for each in baseline.fetched_topics if each != topic]:
-        return command_error(
-            f"{message} It read {', '.join(others)}.",
-            "The topic with the most records in the seed is taken for the service's input.",
-            "name its input with --input",
-        )
-    return command_error(
-        message,
-        "It uses another broker or topic, or takes longer to start.",
-        "make it connect to KAFKA_BOOTSTRAP_SERVERS and read that topic, or raise --patience",
-    )
+    if fetched:
+        message += f" It read {', '.join(fetched)}."
+    if fetched and (unread := [each for each in inputs if each not in fetched]):
+        how = "--input names" if options.inputs else "the seed suggests"
+        cause = f"The service does not fetch from {unread[0]}, which {how} as its input."
+        return command_error(message, cause, "name its input with --input")
+    fix = "make it connect to KAFKA_BOOTSTRAP_SERVERS and read that topic, or raise --patience"
+    return command_error(message, "", fix)
 
 
 def _no_result(
@@ -276,9 +280,9 @@ def _no_result(
     if not has_command:
         return failure(
             f"{message}.",
-            "Its results are elsewhere, or it ignores the records of the seed.",
-            f"give --results a command that prints them, such as a query of its database. "
-            f"{_LATE_FIX}",
+            "",
+            "if its results are elsewhere, give --results a command that prints them, such as a "
+            f"query of its database. {_LATE_FIX}",
         )
     opening = (
         f"The service {took} and wrote records, but" if baseline.outputs else f"{message}, and"
@@ -291,7 +295,7 @@ def _no_result(
         )
     return failure(
         f"{opening} --results printed nothing.",
-        "The command looks in another place, or the service ignores the records of the seed.",
+        "",
         f"check --results, and that the seed has the format that the service reads. {_LATE_FIX}",
     )
 

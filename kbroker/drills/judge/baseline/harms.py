@@ -43,7 +43,7 @@ _OVERWRITES: Final = (
     "give each result its own copy of the record's data",
 )
 _MULTIPLIES: Final = (
-    "Every record is handled several times, as by threads or groups that each get all the input.",
+    "Every result is there several times, as when threads or groups each get all the input.",
     "give each record to one handler. If the copies are intended, show what each is for in its "
     "key, its value or a column of --results. A generated id would only hide duplicates",
 )
@@ -71,7 +71,9 @@ def losses(options: Options, run: BaselineRun, reference: Reference) -> Verdict 
                 missing=expected_results.as_in(one.page, lost),
                 duplicated=expected_results.as_in(one.page, duplicated),
             )
-            why, name = (_OVERWRITES, "") if duplicated else (_SKIPS, DROPS)
+            why, name = _SKIPS, DROPS
+            if duplicated:  # only an unchanged total suggests that they have replaced the lost
+                why, name = _OVERWRITES if len(own) == len(usual) else ("", ""), ""
             found = _findings(options, reference, one, harm)
             return Verdict(one.observed, [replace(with_cause(e, *why), id=name) for e in found])
     return None

@@ -78,7 +78,7 @@ def failed_round(options: Options, run: BaselineRun) -> Verdict | None:
     if run.is_on_one_start and (lost := lost_after_start(run.rounds[0], run.rounds[-1])):
         return Verdict(run.rounds[0].observed, [lost])
     for each in run.rounds:
-        failure = baseline_failure(options, each, ", ".join(run.input_topics))
+        failure = baseline_failure(options, each, run.input_topics)
         findings = [*filter(None, [failure]), *_of_checker(options, run, each)]
         if (verdict := Verdict(each.observed, findings)).errors:
             return verdict

@@ -21,9 +21,9 @@ def exit_finding(message: str, service: ServiceRound, *, has_started: bool) -> D
         cause = "It ends without an error, or goes into the background."
         fix = "give a command that keeps running, and stays in the foreground"
     elif has_started:
-        cause, fix = "It fails at its work, or when it is started again.", "see its output"
+        cause, fix = "", "see its output"
     else:
-        cause = "It cannot start: a program, a module or a setting may be missing."
+        cause = "It ends with an error before it has done any work."
         fix = "see its output, and try its command with `kbroker run -- COMMAND`"
     message += f" It {service.exit}"
     return command_error(message, cause, fix, service=service.name, is_of_setup=not has_started)
@@ -57,7 +57,7 @@ def absent_service(observed: Observations, silent: Sequence[str]) -> DrillFindin
     for name in silent:
         return command_error(
             f"{name} never used Kafka, and no other service called it through a link.",
-            cause="It uses another broker, or takes longer to start.",
+            cause="",
             fix="make it connect to its own KAFKA_BOOTSTRAP_SERVERS, or raise --patience. If it "
             "only responds to other services, give them a link to it",
             service=name,

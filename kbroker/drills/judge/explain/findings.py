@@ -181,8 +181,10 @@ def _standstill_text(part: Part) -> str:
     observed, waited = part.observed, f"{part.observed.limit_s:.0f} s"
     if observed.end == "exits":
         return f"The service ends again and again without progress. It {part.service.exit}"
-    if observed.end == "evictions":
+    if observed.end == "evictions" and part.service.summary.evictions > 1:
         return "The service is evicted again and again without progress"
+    if observed.end == "evictions":
+        return "The service's group gets new members again and again without progress"
     if observed.end == "timeout":
         return f"The service had not finished after {waited}"
     if observed.feed_failure is not None:

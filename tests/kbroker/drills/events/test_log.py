@@ -1,3 +1,5 @@
+import pytest
+
 from kbroker.drills.events import log as module
 from kbroker.drills.events.log import EventLog, mark_of
 from kbroker.drills.faults.events import Aborted, Committed, Joined, Skipped, Truncated, Wrote
@@ -54,6 +56,31 @@ def test_fetching_an_offset_that_is_used_again_after_a_truncation_is_not_a_repea
     log.add(Truncated(4, PLACE[:2], 4))
     log.feed(events.Served(Origin(5), PLACE, 3, 5, next_offset=5))
     assert [each.is_repeat for each in log.steps()[::2]] == [False, False, True]
+
+
+def told(offset):
+    return events.Resumed(Origin(1), "g", PLACE, offset)
+
+
+def committed(offset):
+    return events.Committed(Origin(1), "g", "m", PLACE, offset)
+
+
+@pytest.mark.parametrize(
+    ("before", "expected"),
+    [
+        ([], "unasked"),
+        ([told(NO_OFFSET)], "none"),
+        ([committed(12)], "valid"),
+        ([told(NO_OFFSET), committed(12)], "valid"),
+        ([committed(12), told(NO_OFFSET)], "none"),  # it has expired
+        ([told(9)], "out of range"),
+        ([told(21)], "out of range"),
+    ],
+)
+def test_a_skip_records_what_offset_the_group_had(before, expected):
+    listed = events.Listed(Origin(2), PLACE, 20, is_latest=True, log_start_offset=10)
+    assert traced(*before, listed, events.Fetching(Origin(3), PLACE, 20))[-1].committed == expected
 
 
 def test_a_fetch_counts_as_a_skip_only_at_an_end_offset_that_the_client_has_just_listed():

@@ -41,7 +41,7 @@ def test_a_failed_results_command_is_reported_in_place_of_a_loss():
     [
         ({"end": "exits", "exit": "exited with status 3"}, "It exited with status 3."),
         ({"end": "timeout"}, "had not finished after 60 s"),
-        ({"end": "evictions"}, "evicted again and again"),
+        ({"end": "evictions"}, "gets new members again and again"),
         ({"feed_failure": "exited with status 7"}, "--feed exited with status 7"),
     ],
 )

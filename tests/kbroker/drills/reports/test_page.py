@@ -111,9 +111,11 @@ def test_a_story_beyond_fifty_lines_is_cut():
 
 
 @pytest.mark.parametrize(("headline", "labels"), [("", []), ("o17 was lost.", ["In all"])])
-def test_an_empty_cause_and_fix_have_no_labels(headline, labels):
+def test_an_empty_cause_is_shown_as_unknown_and_an_empty_fix_has_no_label(headline, labels):
     page = page_of(report(drill("a", finding("lost", cause="", fix="", headline=headline))))
-    assert [each.text for each in styled(page, "finding")[0].iter("dt")] == labels
+    (found,) = styled(page, "finding")
+    assert [each.text for each in found.iter("dt")] == ["Cause", *labels]
+    assert next(found.iter("dd")).text == "unknown"
 
 
 def test_drills_with_one_cause_link_to_its_explanation():

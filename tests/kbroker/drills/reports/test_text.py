@@ -102,9 +102,13 @@ def test_a_terminal_gets_whole_words_and_whole_lines_to_paste(form, columns):
     assert lines[at + 1] == " " * len("    0.50 s  ") + lines[at + 1].lstrip()
 
 
-def test_an_empty_cause_or_fix_gets_no_line():
+def test_a_finding_without_a_cause_says_that_it_is_unknown_and_an_empty_fix_gets_no_line():
     text = details(report(drill("a", finding("lost", cause="", fix="", count=4))))
-    assert text.split("\n")[2:4] == ["  lost: harm of lost", "  Rerun it: again a"]
+    assert text.split("\n")[2:5] == [
+        "  lost: harm of lost",
+        "    The cause is unknown.",
+        "  Rerun it: again a",
+    ]
 
 
 def test_a_failure_without_an_error_shows_its_reason_and_output():

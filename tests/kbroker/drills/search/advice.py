@@ -156,7 +156,10 @@ FAILURES = {
     ),
     "results elsewhere": Failure(
         {"env": {"OUTPUT": ""}},
-        {"give --results a command that prints them, such as a query of its database": IN_TABLE},
+        {
+            "if its results are elsewhere, give --results a command that prints them, such as a "
+            "query of its database": IN_TABLE
+        },
     ),
     "empty results": Failure({**IN_TABLE, "results": "true"}, {"check --results": IN_TABLE}),
     "ignored seed": Failure(
@@ -195,7 +198,8 @@ FAILURES = {
     "heartbeats": Failure(
         {"way": "heartbeat"},
         {
-            "turn that off for the drills": COPY,
+            "if it writes by a timer or reads its own output in a circle, turn that off for the "
+            "drills": COPY,
             "leave that topic out with --ignore": {"ignore": ["heartbeats"]},
         },
     ),

@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import OFFSET_END, Consumer, KafkaException, Producer, TopicPartition
 
 FLAGS = set(sys.argv[1:])
 SERVERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
@@ -42,6 +42,10 @@ def replace_without_leaving(consumer):
     successor = make_consumer()
     successor.subscribe(["orders"])
     return successor
+
+
+def seek_to_end(consumer, partitions):
+    consumer.assign([TopicPartition(each.topic, each.partition, OFFSET_END) for each in partitions])
 
 
 def make_producer():
@@ -116,7 +120,7 @@ def main():
     ports = [int(each) for each in FLAGS if each.isdigit()]
     servers = [socket.create_server(("127.0.0.1", each)) for each in ports]
     consumer, producer = make_consumer(), make_producer()
-    consumer.subscribe(["orders"])
+    consumer.subscribe(["orders"], **({"on_assign": seek_to_end} if "seek-end" in FLAGS else {}))
     if "race" in FLAGS:
         open("running", "w").close()
     while not stopping:

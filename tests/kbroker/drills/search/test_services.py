@@ -149,6 +149,14 @@ def test_a_service_at_latest_without_commits_skips_what_it_had_in_hand(drilled):
 
 
 @pytest.mark.full
+def test_a_service_that_commits_but_seeks_to_the_end_passes_once_it_resumes_at_its_commits(drilled):
+    scenario = "crash-during-write"
+    lost = drilled("seek-end", scenario, patience=4)[scenario].findings[0]
+    assert (lost.id, "a seek to the end" in lost.fix) == ("latest-despite-commits", True)
+    assert_all_ok(drilled("", scenario))
+
+
+@pytest.mark.full
 def test_automatic_commits_are_waited_for_where_a_drill_needs_them(drilled):
     assert_all_ok(drilled("auto-commit", "crash-after-commit", "slow-commit"))
 

@@ -231,7 +231,7 @@ def test_the_heartbeat_with_which_a_member_joins_is_a_moment():
         (why_lost, "acquire accept kill", "accepts a record before its result is stored"),
         (why_lost, "acquire accept reset", "accepts a record before its result is stored"),
         (why_lost, "acquire reset accept", "although its work has failed"),
-        (why_lost, "acquire reset reject", "rejects a record whose work has failed"),
+        (why_lost, "acquire reset reject", "rejects a record, so Kafka never"),
         (why_lost, "acquire accept", ""),
         (why_lost, "acquire call accept kill", ""),
         (why_lost, "acquire release kill", ""),
@@ -291,4 +291,4 @@ def test_a_service_that_rejects_a_record_after_a_failed_write_fails(folder):
     _, results = drilled("reject", only=["write+rejection"], patience=4)
     lost = results["write+rejection"].findings[0]
     assert (lost.rule, lost.level) == ("lost", "error")
-    assert "rejects a record whose work has failed" in lost.cause
+    assert "rejects a record, so Kafka never" in lost.cause

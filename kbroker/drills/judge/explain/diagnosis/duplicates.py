@@ -67,7 +67,7 @@ _OTHER_VALUE: Final = UNKNOWN._replace(
 def why_wrong(evidence: Evidence, *, is_too_high: bool, is_outdated: bool = False) -> Mistake:
     """Diagnose a wrong result, such as a total that is too high or a key's outdated value."""
     trace = evidence.trace
-    if is_too_high and evidence.service.has_new_group:
+    if is_too_high and evidence.service.has_new_group and evidence.has_fetched_again:
         return new_group("counts", "so every restart and every instance counts the whole topic")
     came_twice = trace.upstream_duplicate or (evidence.duplicated_in and not trace.subject.name)
     if is_too_high and came_twice:
@@ -105,28 +105,19 @@ def _has_aborted(evidence: Evidence) -> bool:
 @unless_of_library("duplicated")
 def why_duplicated(evidence: Evidence) -> Mistake:
     observed, trace = evidence.observed, evidence.trace
-    if evidence.service.has_new_group:
+    if evidence.service.has_new_group and evidence.has_fetched_again:
         return new_group("handles", "so every restart and every instance handles the whole topic")
-    if evidence.service.shares_no_group:
+    if evidence.service.shares_no_group and evidence.has_fetched_again:
         return Mistake(
             "no-shared-group",
             "The service takes all partitions with assign(), or has no group id, so every instance "
             "handles every record.",
             "subscribe with a group id, which divides the partitions, or never run two instances",
         )
-    if trace.subject.is_aborted or (trace.subject.has_aborted_twin and len(trace.deliveries) == 1):
-        if evidence.profile.lacks_read_committed:
-            return Mistake(
-                "aborted-records-read",
-                "The consumer reads with read_uncommitted, so it handles records of aborted "
-                "transactions, and then their retries.",
-                fix_for(evidence, "read_committed"),
-            )
-        return Mistake(
-            "aborted-records-delivered",
-            "The client delivers records of aborted transactions, although it is told not to.",
-            "upgrade the client, or use one that supports transactions",
-        )
+    # A second delivery, or a retry after a fault, would explain the duplicate without the twin.
+    is_undisturbed = len(trace.deliveries) == 1 and not trace.has_met_fault
+    if trace.subject.is_aborted or (trace.subject.has_aborted_twin and is_undisturbed):
+        return _why_aborted_is_handled(evidence)
     if trace.upstream_duplicate is not None:
         return _handles_upstream_duplicate(evidence, "handles")
     if evidence.never_commits and evidence.rereads_all:
@@ -146,6 +137,23 @@ def why_duplicated(evidence: Evidence) -> Mistake:
         observed.began_s if any(each.time_s > observed.began_s for each in attempts) else -EVER
     )
     return _why_made_again(evidence, since_s) or _why_late(evidence) or _why_come_again(evidence)
+
+
+def _why_aborted_is_handled(evidence: Evidence) -> Mistake:
+    if evidence.profile.lacks_read_committed:
+        return Mistake(
+            "aborted-records-read",
+            "The consumer reads with read_uncommitted, so it handles records of aborted "
+            "transactions, and then their retries.",
+            fix_for(evidence, "read_committed"),
+        )
+    if evidence.profile.reads_committed:
+        return Mistake(
+            "aborted-records-delivered",
+            "The client delivers records of aborted transactions, although it is told not to.",
+            "upgrade the client, or use one that supports transactions",
+        )
+    return UNKNOWN
 
 
 def _why_come_again(evidence: Evidence) -> Mistake:
@@ -256,8 +264,8 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
     if is_unfenced or trace.changes(ProcessChange.SIGSTOP, after_s=first_s, before_s=last_s):
         return Mistake(
             "former-owner-not-fenced",
-            "A partition's former owner and its new one both handle a record, and nothing fences "
-            "the first.",
+            "A partition's former owner and its new one both handle a record, and both results "
+            "are kept.",
             fix,
         )
     again = "The handler is not idempotent." if evidence.topic is None else "It is written again."

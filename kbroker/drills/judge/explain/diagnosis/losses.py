@@ -12,7 +12,6 @@ from kbroker.drills.faults.events import (
     Joined,
     ProcessChange,
     ProcessChanged,
-    Skipped,
     Wrote,
 )
 from kbroker.drills.faults.fault import Does
@@ -24,14 +23,12 @@ from .mistakes import (
     UNKNOWN,
     Mistake,
     bad_record_name,
-    failed_offset_fetch,
     fix_for,
-    fix_of_no_commits,
     missing_topic,
-    new_group,
     result_kind,
 )
 from .shares import why_lost_in_share_group
+from .skips import why_skipped
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -39,7 +36,6 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.attribute.evidence import Evidence
 
 _KEEP_ROW: Final = "mark its row as published only once the write is acknowledged"
-_OUT_OF_RANGE: Final = ("Fetch", "OFFSET_OUT_OF_RANGE")
 _SKIPPED_AS_DONE: Final = Mistake(
     "skipped-as-done",
     "A record that comes again is skipped as done, although its first attempt had no result.",
@@ -52,15 +48,18 @@ _SKIPPED_AS_DONE: Final = Mistake(
 def why_lost(evidence: Evidence) -> Mistake:
     mistake, trace = _why_lost(evidence), evidence.trace
     got_s = trace.delivered_s
-    if got_s is None or trace.release is None or trace.of(Skipped) or not evidence.is_of_one_input:
+    if got_s is None or trace.release is None or trace.skip or not evidence.is_of_one_input:
         return mistake
     if mistake == UNKNOWN and trace.unanswered_link and not trace.of(ProcessChanged, got_s):
-        mistake = _after_failed_call(evidence, trace.unanswered_link, is_single=False)
+        mistake = _unanswered(evidence, trace.unanswered_link)
     # After a signal, the stop may have lost the record, and not a bad record beside it.
     if trace.changes(ProcessChange.SIGKILL, ProcessChange.SIGTERM, after_s=got_s):
         return mistake
+    has_other_cause = evidence.has_failure and (
+        trace.has_met_fault or trace.failed_calls(got_s, EVER) or _is_given_up(trace, got_s)
+    )
     if evidence.bad_value and not (
-        trace.is_in_share_group or _is_released_by_successor(trace, got_s)
+        has_other_cause or trace.is_in_share_group or _is_released_by_successor(trace, got_s)
     ):
         mistake = Mistake(
             f"bad-record-skips-others:{bad_record_name(evidence)}",
@@ -83,15 +82,8 @@ def lost_on_the_way(service: str) -> Mistake:
 
 def _why_lost(evidence: Evidence) -> Mistake:
     trace = evidence.trace
-    if trace.of(Skipped) and _OUT_OF_RANGE in evidence.service.errors:
-        return Mistake(
-            "latest-after-out-of-range",
-            "After OFFSET_OUT_OF_RANGE, the service resumes at the end (auto.offset.reset=latest), "
-            "and skips records that are still there.",
-            fix_for(evidence, "earliest"),
-        )
-    if trace.of(Skipped) and evidence.service.has_skipped:
-        return _why_skipped(evidence)
+    if trace.skip and (found := why_skipped(evidence, trace.skip)):
+        return found
     if not evidence.is_of_one_input:
         return UNKNOWN
     if trace.is_in_share_group:
@@ -103,7 +95,8 @@ def _why_lost(evidence: Evidence) -> Mistake:
     is_running = not trace.changes(*STOPS, after_s=got_s)
     if evidence.topic is not None and evidence.profile.acks == {0} and is_running:
         # A write to a broker that has just stopped leaves no trace.
-        return UNKNOWN if trace.failed_calls(got_s, EVER) else _unacknowledged(evidence)
+        may_be_dropped = evidence.has_failure and not trace.failed_calls(got_s, EVER)
+        return _unacknowledged(evidence) if may_be_dropped else UNKNOWN
     released_s = trace.released_s
     failed = trace.failed_calls(got_s, released_s)
     is_disturbed = failed or not is_running
@@ -171,27 +164,6 @@ def _is_given_up(trace: Trace, got_s: float) -> bool:
     return bool(trace.of(Joined, got_s, trace.released_s)) and not trace.own_calls(got_s)
 
 
-def _why_skipped(evidence: Evidence) -> Mistake:
-    """Name the mistake by which the consumer has resumed beyond records that it never handled."""
-    if evidence.service.has_new_group:
-        return new_group("skips", "so it skips the records that were waiting")
-    if evidence.has_ignored_offsets:
-        return failed_offset_fetch("end", "at the end, and skips the unfinished records")
-    if evidence.never_commits:
-        return Mistake(
-            "latest-without-commits",
-            "Kafka gets no commits from the service, which starts at the end of its partitions. So "
-            "it skips the records that it had in hand, and those that came while it was down.",
-            f"{fix_for(evidence, 'earliest')}, and {fix_of_no_commits(evidence)}",
-        )
-    return Mistake(
-        "latest-without-offset",
-        "In a partition without a committed offset, the service resumes at the end "
-        "(auto.offset.reset=latest), and skips the unfinished records.",
-        f"{fix_for(evidence, 'earliest')}, or commit the position when a partition is assigned",
-    )
-
-
 def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
     """Name the mistake behind a result that was sent to Kafka but is missing there.
 
@@ -228,6 +200,9 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
         return _for_outbox(found, evidence, last) if _may_have_kept(evidence, got_s) else found
     if evidence.has_noticed(last):
         return _released_after_failure(evidence)
+    is_stopped = trace.changes(*STOPS, after_s=got_s)
+    if not last.failure:  # it was stored, but its transaction was not committed
+        return _released_early(evidence, got_s) if is_stopped else UNKNOWN
     if _may_have_kept(evidence, got_s):
         unsent = Mistake(
             "done-before-write",
@@ -240,7 +215,7 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
             return unsent
         cause = "A record counts as done before its output is acknowledged, and each try fails."
         return unsent._replace(cause=cause)
-    if trace.changes(*STOPS, after_s=got_s):
+    if is_stopped:
         return _released_early(evidence, got_s)
     released = "its input is acknowledged" if is_fed else "its offset is committed"
     fix = _at_failed_write(evidence, may_retry=len(evidence.writes) == 1)
@@ -332,7 +307,8 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
     elif evidence.profile.is_parallel:
         return Mistake(
             "commit-past-parallel-work",
-            f"Records are handled in parallel, and the offset of one is committed before {done}.",
+            f"The offset of a record is committed before {done}. The order of results varies, as "
+            "when records are handled in parallel.",
             "commit only below the oldest unfinished record of each partition",
         )
     if evidence.is_stored:
@@ -370,6 +346,15 @@ def _failure_ignored(evidence: Evidence, failed: Sequence[Called]) -> Mistake:
     # in which only the first call is recorded.
     is_single = len(failed) == 1 and trace.is_own(call) and not call.effect.is_down
     return _after_failed_call(evidence, call.link.name, is_single=is_single)
+
+
+def _unanswered(evidence: Evidence, link: str) -> Mistake:
+    """Name the mistake behind a record for which no call on a link to a service has succeeded."""
+    mistake = _after_failed_call(evidence, link, is_single=False)
+    if any(each.link.name == link for each in evidence.trace.own_calls()):
+        return mistake
+    cause = f"A record counts as done although no call to {link} has succeeded for it."
+    return mistake._replace(cause=cause)
 
 
 def _after_failed_call(evidence: Evidence, link: str, *, is_single: bool) -> Mistake:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.events.trace import EVER
-from kbroker.drills.faults.events import ProcessChange
+from kbroker.drills.faults.events import ProcessChange, Wrote
 from kbroker.harness.check.libraries import spelled
 
 if TYPE_CHECKING:
@@ -18,6 +18,8 @@ ENDS: Final = (ProcessChange.SIGKILL, ProcessChange.EXIT)
 STOPS: Final = (*ENDS, ProcessChange.SIGTERM)
 # The checker's rules that show a mistake in what the service commits, the most specific first.
 OF_OFFSETS: Final = ("commit-one-short", "offsets-outside-transaction", "input-outside-transaction")
+# The rules that explain a harm only if they were broken in a topic on the record's way.
+_OF_ONE_TOPIC: Final = ("key-in-two-partitions", "retry-overtaken", "stored-twice")
 _OF_WRITERS: Final[tuple[Change, ...]] = ("acks", "flush", "delivery", "idempotence")
 
 
@@ -101,5 +103,9 @@ def missing_topic(evidence: Evidence, advice: str = "") -> Mistake | None:
 
 def of_checker(evidence: Evidence, rules: Sequence[str]) -> Mistake | None:
     """Return a `Mistake` for the first Kafka usage rule in `rules` that was broken, or None."""
-    found = (each for rule in rules for each in evidence.service.findings if each.rule == rule)
+    trace = evidence.trace
+    topics = {evidence.topic, *(each.where[0] for each in (*trace.locations, *trace.of(Wrote)))}
+    findings = evidence.service.findings
+    near = [each for each in findings if each.rule not in _OF_ONE_TOPIC or each.topic in topics]
+    found = (each for rule in rules for each in near if each.rule == rule)
     return next((Mistake(each.rule, each.cause, each.fix) for each in found), None)

@@ -49,8 +49,10 @@ def why_reordered(evidence: Evidence) -> Mistake:
     if evidence.profile.is_parallel:
         return Mistake(
             "key-in-parallel",
-            "Records of one key are handled in parallel, even without any fault.",
-            "handle the records of a key one after another",
+            "The results of one key change their order even without any fault, as when its records "
+            "are handled in parallel.",
+            "handle the records of a key one after another"
+            + ("" if evidence.topic else ", and let --results print them in the order of storing"),
         )
     return UNKNOWN
 

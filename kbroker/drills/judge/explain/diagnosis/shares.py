@@ -20,7 +20,7 @@ DELIVERIES_USED_UP: Final = Mistake(
 )
 REJECTS: Final = Mistake(
     "failed-work-rejected",
-    "The service rejects a record whose work has failed, so Kafka never delivers it again.",
+    "The service rejects a record, so Kafka never delivers it again.",
     "retry the work, or write the record to a dead-letter topic before you reject it",
 )
 UNORDERED: Final = Mistake(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.faults.events import Committed, ProcessChange
+from kbroker.drills.faults.fault import Target
 
 from .libraries import unless_of_library
 from .mistakes import SYMPTOM, UNKNOWN, Mistake, bad_record_name, fix_for, missing_topic, of_checker
@@ -50,31 +51,19 @@ def why_stuck(evidence: Evidence) -> Mistake:
     if found := missing_topic(evidence) or of_checker(evidence, _EXPLAIN_STUCK):
         return found
     if evidence.bad_value is not None:
-        has_exited = observed.end == "exits"
-        does = "exits at every start" if has_exited else "does not get past it"
-        cannot = Mistake(
-            f"bad-record-{'exits' if has_exited else 'blocks'}:{bad_record_name(evidence)}",
-            f"The service cannot handle {evidence.bad_value}, and {does}.",
-            fix_for(evidence, "bad_record"),
-        )
-        if observed.is_evicted_in_backlog(evidence.service):
-            return _slow_batch(evidence)
-        if observed.scenario.backlog_copies and not has_exited:
-            cause = f"The service may be unable to handle {evidence.bad_value}, or the backlog."
-            cannot = cannot._replace(cause=cause)
-        # Another fault may have stopped the service before it came to the bad record.
-        is_unread = observed.scenario.has_action and trace.locations and not trace.deliveries
-        return UNKNOWN if is_unread and not has_exited else cannot
-    hints = [each.hints for each in observed.scenario.faults]
-    of_start = (each.why_never_reads for each in hints if each.why_never_reads)
+        return _why_stuck_amid_bad_input(evidence)
+    faults = observed.scenario.faults
+    of_start = (each.hints.why_never_reads for each in faults if each.hints.why_never_reads)
     if not trace.deliveries and (known := next(of_start, None)) is not None:
         return UNKNOWN if trace.has_joined_since_start else Mistake(*known)
     if observed.end in ("exits", "unrecovered"):  # the trace shows no cause for these
         return UNKNOWN
-    if observed.end == "evictions":
-        return _slow_batch(evidence)
-    known = next((each.why_stuck for each in hints if each.why_stuck), None)
-    if known is not None and trace.deliveries:
+    if observed.end == "evictions":  # which only says that the group keeps getting new members
+        return _slow_batch(evidence) if evidence.service.summary.evictions > 1 else UNKNOWN
+    # A service that waits for more input keeps fetching, and has seen no failure.
+    awaits_input = evidence.service.is_polling and not trace.has_met_fault
+    hints = (each.hints for each in faults if awaits_input or each.target is not Target.INPUT)
+    if trace.deliveries and (known := next((e.why_stuck for e in hints if e.why_stuck), None)):
         return Mistake(*known)
     # Most fenced producers send nothing after the first refusal, so the only sign of another try
     # is that the record is fetched again.
@@ -90,7 +79,8 @@ def why_stuck(evidence: Evidence) -> Mistake:
     if evidence.profile.has_group and not evidence.service.has_members:
         return Mistake(
             SYMPTOM,
-            "The consumer has stopped, but the process lives on, so nothing restarts it.",
+            "The consumer has stopped taking part in its group, but the process lives on, so "
+            "nothing restarts it.",
             fix_for(evidence, "exit_with_consumer"),
         )
     if evidence.has_failed_offset_fetch and not (evidence.service.is_polling or trace.deliveries):
@@ -115,6 +105,30 @@ def why_stuck(evidence: Evidence) -> Mistake:
             "timeout",
         )
     return UNKNOWN
+
+
+def _why_stuck_amid_bad_input(evidence: Evidence) -> Mistake:
+    observed, trace, bad = evidence.observed, evidence.trace, evidence.bad_value
+    if observed.is_evicted_in_backlog(evidence.service):
+        return _slow_batch(evidence)
+    has_exited = observed.end == "exits"
+    does = "exits at every start" if has_exited else "does not get past it"
+    cause = f"The service cannot handle {bad}, and {does}."
+    if evidence.has_failure:
+        # The other fault may have stopped the service before it came to the bad record.
+        is_unread = trace.locations and not trace.deliveries
+        if is_unread and not (has_exited and evidence.has_fetched_again):
+            return UNKNOWN
+        if trace.has_met_fault and not trace.is_beside_bad_record:
+            return UNKNOWN
+        cause = f"The service may be unable to handle {bad}, or the scenario's other fault."
+    elif observed.scenario.backlog_copies and not has_exited:
+        cause = f"The service may be unable to handle {bad}, or the backlog."
+    return Mistake(
+        f"bad-record-{'exits' if has_exited else 'blocks'}:{bad_record_name(evidence)}",
+        cause,
+        fix_for(evidence, "bad_record"),
+    )
 
 
 def _slow_batch(evidence: Evidence) -> Mistake:

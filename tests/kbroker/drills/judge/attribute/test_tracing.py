@@ -37,6 +37,7 @@ from tests.kbroker.drills.samples import (
     lines,
     observed,
     options,
+    profile,
     record,
     reference_with,
 )
@@ -63,7 +64,8 @@ def traces_of(books, *steps):
 
 def findings_on(books, steps, round_, differences, **asked):
     asked = options(**asked)
-    blame = Blame(asked, reference_with(books.expected_results), start_with(books.ledger, *steps))
+    reference = reference_with(books.expected_results, profile(reads_committed=True))
+    blame = Blame(asked, reference, start_with(books.ledger, *steps))
     return judge_round(asked, round_, differences, blame).findings
 
 

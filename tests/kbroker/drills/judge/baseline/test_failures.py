@@ -6,6 +6,7 @@ from kbroker.drills.judge.baseline.unchecked import masked_fields, masked_text
 from tests.kbroker.drills.judge.baseline.baseline_rounds import BASELINE, outcome
 from tests.kbroker.drills.samples import (
     STALLED,
+    checked,
     expected_results_of,
     lines,
     options,
@@ -22,7 +23,7 @@ GONE = {"is_polling": False, "fetched_topics": ["in"]}
     [
         (outcome([], exit="exited with status 2", has_read=False), {}, "never read in. It ex"),
         (outcome([], has_read=False, limit_s=9), {}, "did not read all partitions of in within 9"),
-        (outcome([], has_read=False, fetched_topics=["in", "x"]), {}, "It read x."),
+        (outcome([], has_read=False, fetched_topics=["in", "x"]), {}, "It read in, x."),
         (outcome(BASELINE, results_failures={"": "hung"}), {}, "The command of --results hung"),
         (outcome(BASELINE, end="stuck", is_writing=True), {}, "still writing results"),
         (outcome(BASELINE, end="stuck", is_writing=True, **GONE), {}, "still writing results"),
@@ -30,7 +31,7 @@ GONE = {"is_polling": False, "fetched_topics": ["in"]}
         (outcome(BASELINE, end="stuck", have_left=[""]), {}, "has stopped fetching"),
         (outcome(BASELINE, **STALLED, **GONE), {}, "has stopped fetching"),
         (outcome([], end="stuck", **GONE), {}, "has stopped fetching"),
-        (outcome([], end="stuck", number=2), {}, "only its client library still fetches"),
+        (outcome([], end="stuck", number=2), {}, "now fetches records without any"),
         (outcome(BASELINE, **STALLED, **GONE, exit="exited"), {}, "made no progress"),
         (outcome(BASELINE, **STALLED, is_polling=False), {"feed": "curl"}, "made no progress"),
         (outcome(BASELINE, end="stuck"), {}, "made no progress"),
@@ -45,9 +46,40 @@ GONE = {"is_polling": False, "fetched_topics": ["in"]}
     ],
 )
 def test_a_baseline_run_that_cannot_be_compared_with_fails_and_says_why(left, asked, text):
-    found = baseline_failure(options(**asked), left, "in")
+    found = baseline_failure(options(**asked), left, ["in"])
     assert found.level == "error"
     assert text in found.message
+
+
+@pytest.mark.parametrize(
+    ("left", "asked"),
+    [
+        (outcome([], has_read=False), {}),
+        (outcome([], has_read=False, fetched_topics=["in"]), {}),
+        (outcome([], has_read=False, fetched_topics=["in", "table"]), {}),
+        (outcome([], exit="exited with status 1", has_read=False), {}),
+        (outcome(BASELINE, end="stuck", is_writing=True), {}),
+        (outcome([], end="stuck", number=2), {}),
+        (outcome(BASELINE, **STALLED), {}),
+        (outcome([]), {}),
+        (outcome([]), {"results": "cat"}),
+    ],
+)
+def test_a_failed_baseline_run_has_advice_but_no_cause_unless_it_shows_one(left, asked):
+    found = baseline_failure(options(**asked), left, ["in"])
+    assert (found.cause, bool(found.fix)) == ("", True)
+
+
+@pytest.mark.parametrize(("asked", "chooser"), [([], "the seed"), (["in", "x"], "--input")])
+def test_an_input_topic_that_the_service_does_not_fetch_is_named(asked, chooser):
+    left = outcome([], has_read=False, fetched_topics=["in"])
+    found = baseline_failure(options(inputs=asked), left, ["in", "x"])
+    assert f"does not fetch from x, which {chooser}" in found.cause
+
+
+def test_a_stuck_baseline_run_keeps_the_cause_that_the_checker_has_seen():
+    left = outcome(BASELINE, **STALLED, findings=[checked("eviction-loop")])
+    assert baseline_failure(options(), left, ["in"]).cause == "cause of eviction-loop"
 
 
 NEVER = {"has_read": False, "unstarted": [""]}
@@ -71,13 +103,13 @@ NEVER = {"has_read": False, "unstarted": [""]}
 def test_only_a_command_that_has_never_worked_is_reported_as_a_problem_of_the_setup(
     left, is_of_setup, fix
 ):
-    found = baseline_failure(options(), left, "in")
+    found = baseline_failure(options(), left, ["in"])
     assert (found.is_of_setup, fix in found.fix) == (is_of_setup, True)
 
 
 @pytest.mark.parametrize("end", ["finished", "exits"])
 def test_a_baseline_run_that_has_consumed_the_seed_and_has_results_passes(end):
-    assert baseline_failure(options(identify=["key"]), outcome(BASELINE, end=end), "in") is None
+    assert baseline_failure(options(identify=["key"]), outcome(BASELINE, end=end), ["in"]) is None
 
 
 def test_equal_baseline_runs_do_not_differ():
@@ -88,6 +120,7 @@ def test_equal_baseline_runs_do_not_differ():
 def test_baseline_runs_with_other_numbers_of_results_differ(second):
     found = baseline_difference(expected_results_of(BASELINE), outcome(second))
     assert f"3 with the seed written at once, and {len(second)} with" in found.message
+    assert found.cause == ""
 
 
 def test_lines_left_over_from_the_first_baseline_run_are_named_as_the_cause_of_a_difference():

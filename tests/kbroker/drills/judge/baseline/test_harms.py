@@ -103,6 +103,17 @@ def test_equal_results_are_duplicates_only_if_their_headers_are_equal_too(second
     assert rules_of(baseline, baseline) == rules
 
 
+@pytest.mark.parametrize(("copies", "is_named"), [(1, True), (2, False)])
+def test_a_result_is_said_to_replace_another_only_if_their_total_is_unchanged(copies, is_named):
+    books = Books()
+    _, (first, second, _) = books.open()
+    books.add(*map(invoice, [first, second, *[first] * copies]))
+    baseline = outcome([], is_committed=True)
+    rounds = [replace(baseline, page=each) for each in books.ledger.pages.values()]
+    lost, *_ = findings_of(rounds, books.ids)
+    assert (lost.rule, "takes the place" in lost.cause) == ("lost", is_named)
+
+
 def test_a_record_that_the_second_round_has_lost_is_named_by_its_id_in_that_round():
     books = Books()
     _, (*handled, skipped) = books.open()

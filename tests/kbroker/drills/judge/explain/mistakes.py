@@ -10,12 +10,13 @@ from tests.kbroker.drills.traces import trace
 
 TOPIC = {"topic": "out"}
 EXACT = {"has_transactional_offsets": True}
-OF_TRACE = ("is_exact", "name", "has_blind_calls", "is_passed_over", "committed")
+OF_SUBJECT = ("is_exact", "name", "has_aborted_twin")
+OF_TRACE = (*OF_SUBJECT, "has_blind_calls", "is_passed_over", "unanswered_link")
 NO_OFFSETS = {"errors": [("OffsetFetch", "NOT_COORDINATOR")]}
 
 
-def saw(rule):
-    return {"findings": [checked("risky-setting"), checked(rule)]}
+def saw(rule, topic="in"):
+    return {"findings": [checked("risky-setting"), checked(rule, topic=topic)]}
 
 
 def at(name):

@@ -34,6 +34,9 @@ EVICTED = {"errors": [("TxnOffsetCommit", "UNKNOWN_MEMBER_ID")]}
 PASSED_OVER = {"is_passed_over": True}
 FROM_START = {"summary": RoundSummary((), rewinds={IN: 0})}
 OUT_OF_RANGE = {"errors": [("Fetch", "OFFSET_OUT_OF_RANGE")]}
+NO_ACKS = TOPIC | {"acks": {0}}
+RESUME = "commits offsets, but does not resume at them"
+EVICTED_OFTEN = {"end": "evictions", "summary": RoundSummary((), evictions=3)}
 WENT_ON = {
     "findings": [checked("commit-before-output", "warning", spelled("flush", "spring-kafka"))]
 }
@@ -71,7 +74,7 @@ too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, 
         (why_lost, "fetch reset refused commit", {}, "A write has failed for good"),
         (why_lost, "fetch unacked commit", TOPIC, "acks=0"),
         (why_lost, "fetch leader-ack commit", TOPIC | at("write+isolated-node"), "acks=1"),
-        (why_lost, "fetch commit join", TOPIC | {"acks": {0}}, "acks=0"),
+        (why_lost, "fetch commit join", NO_ACKS | at("write+down"), "acks=0"),
         (why_lost, "fetch commit kill", TOPIC | {"acks": {0}}, "committed before"),
         (
             why_duplicated,
@@ -93,10 +96,14 @@ too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, 
         (why_lost, "fetch commit", at("idle+tombstone"), "After a tombstone"),
         (why_lost, "fetch kill start skip", SKIPPED, "auto.offset.reset=latest"),
         (why_lost, "term start skip", SKIPPED | {"pace": NEVER}, CHECK_LOG),
-        (why_lost, "skip", OUT_OF_RANGE, "After OFFSET_OUT_OF_RANGE"),
-        (why_lost, "term start skip", SKIPPED | OUT_OF_RANGE, "After OFFSET_OUT_OF_RANGE"),
+        (why_lost, "skip", OUT_OF_RANGE, "its offset is out of range"),
+        (why_lost, "term start skip-deleted", SKIPPED, "its offset is out of range"),
+        (why_lost, "fetch kill start skip-committed", SKIPPED, RESUME),
+        (why_lost, "fetch kill start skip-unasked", SKIPPED, RESUME),
+        (why_lost, "term start skip-unasked", SKIPPED | NO_GROUP, JOIN_GROUP),
+        (why_lost, "term start skip", SKIPPED | OUT_OF_RANGE, "its offset is out of range"),
         (why_lost, "term start skip", SKIPPED | NO_OFFSETS, "without a committed offset"),
-        (why_lost, "term start skip", SKIPPED | NO_OFFSETS | {"committed": [IN]}, "OffsetFetch"),
+        (why_lost, "term start skip-committed", SKIPPED | NO_OFFSETS, "OffsetFetch"),
         (why_duplicated, "fetch commit term fetch", NO_OFFSETS | FROM_START, "OffsetFetch"),
         (why_duplicated, "fetch term fetch commit", NO_OFFSETS | FROM_START, "was not committed"),
         (why_duplicated, "fetch held-call call late-call commit", {}, "stops waiting"),
@@ -123,7 +130,7 @@ too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, 
         (too_high, "fetch kill fetch", {}, "store state and offset in one transaction"),
         (too_high, "fetch kill fetch", {}, "the topic's id with the offset"),
         (too_high, "fetch kill fetch", TOPIC | STREAMS, "processing.guarantee=exactly_once_v2"),
-        (why_duplicated, "fetch", {"has_new_group": True}, "a new group id"),
+        (why_duplicated, "fetch fetch", {"has_new_group": True}, "a new group id"),
         (why_duplicated, "fetch fetch", {"shares_no_group": True}, "with assign()"),
         (why_duplicated, "fetch kill fetch", {"pace": NEVER, "rereads_all": True}, "the beginning"),
         (why_duplicated, "fetch kill fetch", {"pace": NEVER, "rereads_all": True}, CHECK_LOG),
@@ -144,7 +151,7 @@ too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, 
         ),
         (why_duplicated, "fetch term fetch", {"stopping": "unclosed"}, "without closing its"),
         (why_duplicated, "fetch term fetch", saw("commit-one-short"), "cause of commit-one-short"),
-        (why_duplicated, "fetch freeze fetch commit", {}, "nothing fences the first"),
+        (why_duplicated, "fetch freeze fetch commit", {}, "both results are kept"),
         (why_duplicated, "fetch unsure write", TOPIC, "sends a record again"),
         (
             why_duplicated,
@@ -171,7 +178,7 @@ too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, 
         (why_reordered, "fetch reset to-retries commit-retry", {}, "put into retries"),
         (why_reordered, "", {"is_parallel": True}, "in parallel"),
         (why_stuck, "fetch", saw("eviction-loop"), "cause of eviction-loop"),
-        (why_stuck, "fetch", {"end": "evictions"} | at("idle+backlog"), "many records at once"),
+        (why_stuck, "fetch", EVICTED_OFTEN | at("idle+backlog"), "many records at once"),
         (why_stuck, "fetch", at("idle+unreadable+backlog"), "may be unable to handle"),
         (why_stuck, "fetch", at("idle+tombstone"), "does not get past it"),
         (why_stuck, "fetch", at("idle+tombstone") | {"end": "exits"}, "exits at every start"),
@@ -184,7 +191,7 @@ too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, 
             "a producer that was fenced",
         ),
         (why_stuck, "fetch", {"has_members": False}, "The consumer has stopped"),
-        (why_stuck, "fetch", at("write+silent-node") | {"has_members": False}, "a silent node"),
+        (why_stuck, "fetch", at("write+silent-node") | {"has_members": False}, "silent node"),
         (why_stuck, "fetch exit start", {"has_members": False}, "The consumer has stopped"),
         (why_stuck, "", at("idle+first-node-silent") | {"has_members": False}, "bootstrap server"),
         (why_stuck, "exit", at("idle+first-node-silent") | {"end": "exits"}, "bootstrap server"),
@@ -271,6 +278,17 @@ def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
         (why_stuck, "fetch exit start fetch exit start", {"has_members": False}),
         (why_stuck, "exit start exit start", {"is_polling": False}),
         (why_stuck, "feed", FED | {"is_polling": False, "has_group": False}),
+        (why_lost, "skip-committed audit-commit commit", SKIPPED),  # either group may have had it
+        (why_lost, "fetch commit", NO_ACKS | at("idle+backlog")),  # nothing could drop a write
+        (why_lost, "feed void ack", FED | TOPIC),  # no write has failed
+        (why_duplicated, "fetch call call", {"has_new_group": True}),  # it came only once
+        (why_duplicated, "fetch call call", {"shares_no_group": True}),
+        (too_high, "fetch", {"has_new_group": True}),
+        (why_reordered, "fetch write", TOPIC | saw("retry-overtaken", "audit")),
+        (why_stuck, "fetch", {"end": "evictions"} | at("idle+backlog")),  # no member was too slow
+        (why_stuck, "fetch refused", at("write+down+tombstone")),
+        (why_stuck, "kill exit exit", at("idle+sigkill+tombstone") | {"end": "exits"}),
+        (why_stuck, "fetch refused", at("write+down+transactions")),
     ],
 )
 def test_no_mistake_is_named_if_the_trace_does_not_show_one(why, words, facts):
@@ -287,6 +305,7 @@ KAFKAJS = TOPIC | {"reader": "kafkajs", "writer": "kafkajs"}
 AIOKAFKA = TOPIC | {"reader": "aiokafka", "writer": "aiokafka"}
 LATER = {"findings": [checked("commit-before-output", "warning")]}  # sent after their commits
 NO_DLQ = {"missing_topics": ["orders-dlq"]}
+NOT_POLLING = {"is_polling": False}
 REJECTED = PYTHON | at("write+rejection")
 
 
@@ -344,8 +363,13 @@ def test_no_fix_advises_what_the_trace_contradicts(why, words, facts, advised, c
         (why_lost, "fetch call refused refused commit", TOPIC, "each try", "is not made again"),
         (why_lost, "fetch commit kill", at("idle+sigkill+tombstone"), EARLY, "After a tombstone"),
         (why_stuck, "kill start", at("idle+sigkill+tombstone"), "", "cannot handle"),
+        (why_stuck, "kill fetch", at("idle+sigkill+tombstone"), "may be unable", "cannot handle"),
+        (why_lost, "fetch reset commit", at("db.1+reset+tombstone"), FAILED_CALL, "After a tombst"),
+        (why_lost, "skip fetch commit kill", SKIPPED, EARLY, "at the end"),
+        (why_lost, "fetch commit", {"unanswered_link": "db"}, "no call to db has", FAILED_CALL),
+        (why_stuck, "fetch", NOT_POLLING | at("idle+sigkill+transactions"), "stopped", "marker"),
         (why_stuck, "start join", at("idle+first-node-silent"), "", "bootstrap server"),
-        (why_stuck, "fetch", {"end": "evictions"}, "a batch takes longer", "many records"),
+        (why_stuck, "fetch", EVICTED_OFTEN, "a batch takes longer", "many records"),
         (
             why_duplicated,
             "fetch term failed-commit fetch",
@@ -366,6 +390,21 @@ def test_the_trace_corrects_a_cause_that_only_seems_to_fit(why, words, facts, sa
     found = mistake(why, words, facts)
     assert said in found.cause
     assert seeming not in found.cause
+
+
+@pytest.mark.parametrize(
+    ("words", "facts", "expected"),
+    [
+        ("fetch write write", {"reads_committed": True}, "aborted-records-delivered"),
+        ("fetch write write", EXACT | {"promises_exactly_once": True}, "aborted-records-read"),
+        ("fetch write write", {"is_downstream": True}, ""),
+        ("fetch unsure write", {"reads_committed": True}, "write-sent-again"),
+    ],
+)
+def test_a_client_is_blamed_for_aborted_records_only_if_it_asked_for_committed_ones(
+    words, facts, expected
+):
+    assert mistake(why_duplicated, words, TOPIC | facts | {"has_aborted_twin": True}).id == expected
 
 
 def test_a_missing_topic_is_not_blamed_if_no_record_has_failed():
