@@ -168,12 +168,14 @@ class Consume:
         self._found_nothing = False  # in the previous read
         self._complaint = ""  # the last warning printed
         self._complained_at = 0.0
+        self._topic_id = b""
         self._look_at = 0.0  # when to check for partitions next
 
     async def run(self, cluster: Cluster) -> None:
         arguments, output = self._arguments, self._output
         needs_leaders = self._end_at is not None and arguments.partition is None
         topic = await cluster.topic(arguments.topic, needs_leaders=needs_leaders)
+        self._topic_id = topic.topic_id
         self._last_record_at = trio.current_time()
         if arguments.group is None:
             await self._read_alone(cluster, topic)
@@ -289,7 +291,11 @@ class Consume:
         self._found_nothing = True
         if self._decoder is not None:
             self._decoder.forget()
-        for records in await reader.read(WAIT_S):
+        self._starts_over(cluster, reader)
+        fetched = await reader.read(WAIT_S)
+        if self._starts_over(cluster, reader):  # a retry has refreshed the metadata
+            return {}
+        for records in fetched:
             where = (records[0].topic, records[0].partition)
             end = self._ends.get(where)
             wanted = records if end is None else [r for r in records if r.offset < end]
@@ -311,6 +317,19 @@ class Consume:
             await wait_for_transactions(cluster, reader.positions, self._ends)
             self._found_nothing = False  # --timeout must not end it before the released records
         return moved
+
+    def _starts_over(self, cluster: Cluster, reader: Reader) -> bool:
+        """Go to the beginning and return True, if the topic has been created again."""
+        topic = cluster.topics.get(self._arguments.topic)
+        if topic is None or topic.topic_id == self._topic_id:
+            return False
+        change = f"Topic {topic.name!r} was deleted and created again."
+        if self._end_at is not None:
+            raise UserError(f"{change} Its remaining records are gone.")
+        print(f"{change} Reading it from its beginning.", file=sys.stderr)
+        self._topic_id = topic.topic_id
+        reader.positions = {each: 0 for each in reader.positions if each[1] < len(topic.partitions)}
+        return True
 
     async def _decoded(self, records: list[ConsumedRecord]) -> list[ConsumedRecord]:
         """Apply --decode to as many records as --max still allows."""

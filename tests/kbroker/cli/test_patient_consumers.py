@@ -11,7 +11,7 @@ import trio
 from kbroker.cli import consume
 from kbroker.client.admin.group_offsets import commit_offsets
 from kbroker.client.admin.groups import committed_offsets
-from kbroker.client.admin.topics import add_partitions
+from kbroker.client.admin.topics import add_partitions, delete_topic
 from tests.kbroker.broker.node.replicated import TOPIC, create_on, led, produce
 from tests.kbroker.broker.node.several import NODES, settings
 from tests.sim.simulator.cluster import simulate
@@ -128,5 +128,28 @@ def test_consume_reads_added_partitions_from_their_beginning(
                 leader = (await other.topic(TOPIC)).partitions[1].leader
             await produce(cluster, leader, b"a", b"b", index=1)
         assert command.printed()[0] == ["a", "b"]
+
+    simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("group", [(), ("--group", "g")])
+def test_consume_starts_over_when_its_topic_is_created_again(
+    command: Consume, group: tuple[str, ...]
+) -> None:
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        await create_on(cluster, [1])
+        await produce(cluster, 1, b"a", b"b")
+        async with cluster.client(1, 2) as client, trio.open_nursery() as nursery:
+            nursery.start_soon(command.run, client, "--from-beginning", "--max", "5", *group)
+            await trio.sleep(10)
+            async with cluster.client(2) as other:
+                await delete_topic(other, TOPIC)
+            await create_on(cluster, [1])
+            await produce(cluster, 1, b"c", b"d", b"e")
+        records, warnings = command.printed()
+        assert records == ["a", "b", "c", "d", "e"]
+        assert "deleted and created again" in warnings
 
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
