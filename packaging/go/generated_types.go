@@ -133,9 +133,9 @@ type Seen struct {
 	Transactions    int64 `json:"transactions"`
 }
 
-// Trouble holds something that a client or a group was put through. The offsets are of the first
+// Incident holds something that a client or a group was put through. The offsets are of the first
 // time.
-type Trouble struct {
+type Incident struct {
 	Kind        string `json:"kind"`
 	ClientID    string `json:"client_id"`
 	Group       string `json:"group"`
@@ -150,14 +150,14 @@ type Trouble struct {
 
 // Findings holds the mistakes of clients, errors first, and the same as a report for people.
 type Findings struct {
-	Findings  []Finding `json:"findings"`
-	Unchecked []string  `json:"unchecked"`
-	Allowed   int       `json:"allowed"`
-	Report    string    `json:"report"`
-	Seen      Seen      `json:"seen"`
-	Summary   string    `json:"summary"`
-	Troubles  []Trouble `json:"troubles"`
-	Account   string    `json:"account"`
+	Findings  []Finding  `json:"findings"`
+	Unchecked []string   `json:"unchecked"`
+	Allowed   int        `json:"allowed"`
+	Report    string     `json:"report"`
+	Seen      Seen       `json:"seen"`
+	Summary   string     `json:"summary"`
+	Incidents []Incident `json:"incidents"`
+	Account   string     `json:"account"`
 }
 
 // AssignedPartition holds a partition that a member reads.

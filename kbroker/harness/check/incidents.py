@@ -36,7 +36,7 @@ _COMMITS: Final = ("OffsetCommit", "TxnOffsetCommit")
 class Incident:
     """A failure or disruption that a client or group experienced, such as a failed commit.
 
-    `results.Trouble` describes the fields.
+    `results.Incident` describes the fields.
     """
 
     kind: Kind

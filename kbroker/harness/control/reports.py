@@ -80,7 +80,7 @@ def findings_text(result: Fields, *, has_counts: bool = True) -> str:
 def incident_text(incident: Fields) -> str:
     """Describe an incident, such as a failed commit or an eviction, without a full stop.
 
-    `incident` is an item of `troubles` in the result of the operation `findings`.
+    `incident` is an item of `incidents` in the result of the operation `findings`.
     """
     group, first, last = incident["group"], incident["first_offset"], incident["last_offset"]
     name = _name(incident["client_id"] if group is None else group)

@@ -142,7 +142,7 @@ class Seen(TypedDict):
     transactions: Long
 
 
-class Trouble(TypedDict):
+class Incident(TypedDict):
     """Something that a client or a group was put through. The offsets are of the first time."""
 
     kind: Literal[
@@ -174,7 +174,7 @@ class Findings(TypedDict):
     report: str
     seen: Seen
     summary: str
-    troubles: list[Trouble]
+    incidents: list[Incident]
     account: str
 
 

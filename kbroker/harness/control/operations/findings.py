@@ -25,7 +25,7 @@ async def find(
     """List the mistakes of clients that --check has found, errors first.
 
     Returns them as `findings`, and as text for people in `report`. `seen` counts what was checked.
-    `troubles` lists what the application was put through, and `account` is the text of that for a
+    `incidents` lists what the application was put through, and `account` is the text of that for a
     test that has failed although there is no error.
     """
     if hub.checking is None:
@@ -41,7 +41,7 @@ async def find(
         "report": report_text(outcome),
         "seen": seen,
         "summary": seen_text(seen),
-        "troubles": incidents,
+        "incidents": incidents,
         "account": account_text(incidents) if needs_account and not has_errors else "",
     }
 

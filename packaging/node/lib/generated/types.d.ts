@@ -150,7 +150,7 @@ export interface Seen {
 }
 
 /** Something that a client or a group was put through. The offsets are of the first time. */
-export interface Trouble {
+export interface Incident {
   kind: "redelivered" | "unacknowledged" | "refused" | "commit-failed" | "evicted" | "request-failed" | "short-fetch";
   clientId: string | null;
   group: string | null;
@@ -171,7 +171,7 @@ export interface Findings {
   report: string;
   seen: Seen;
   summary: string;
-  troubles: Array<Trouble>;
+  incidents: Array<Incident>;
   account: string;
 }
 

@@ -191,9 +191,16 @@ def test_the_account_is_bounded_and_one_kind_does_not_hide_another(story):
 
 
 def test_the_public_incident_type_has_each_kind_and_field_of_the_internal_one():
-    hints = get_type_hints(results.Trouble)
+    hints = get_type_hints(results.Incident)
     assert get_args(hints["kind"]) == incidents.KINDS
     assert list(hints) == list(asdict(incidents.Incident(kind="evicted")))
+
+
+def test_the_operation_returns_the_incidents_under_the_name_that_the_libraries_read():
+    with broker(check=True) as kafka:
+        result = kafka._remote.call("findings", {})
+    assert result["incidents"] == []
+    assert list(result) == list(get_type_hints(results.Findings))
 
 
 @pytest.mark.slow

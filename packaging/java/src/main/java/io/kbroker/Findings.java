@@ -19,7 +19,7 @@ public final class Findings extends Result {
 
     public String summary() { return string(fields.get("summary")); }
 
-    public List<Trouble> troubles() { return list(fields.get("troubles"), v0 -> optional(v0, Trouble::new)); }
+    public List<Incident> incidents() { return list(fields.get("incidents"), v0 -> optional(v0, Incident::new)); }
 
     public String account() { return string(fields.get("account")); }
 }

@@ -2,8 +2,8 @@
 package io.kbroker;
 
 /** Something that a client or a group was put through. The offsets are of the first time. */
-public final class Trouble extends Result {
-    Trouble(Object json) { super(json); }
+public final class Incident extends Result {
+    Incident(Object json) { super(json); }
 
     public String kind() { return string(fields.get("kind")); }
 
