@@ -1,7 +1,8 @@
 """`kbroker drill -- COMMAND`: runs a test suite or a service through one fault after another.
 
-The exit status is 65 if a drill or the baseline run has failed, 1 if the time budget ended before
-any drill had injected its fault or a suite has used no broker, and 128 + n after signal n.
+The exit status is 65 if a drill or the baseline run has failed, 75 if the run is inconclusive, 1 if
+the time budget ended before any drill had injected its fault or a suite has used no broker, and
+128 + n after signal n.
 """
 
 from __future__ import annotations
@@ -67,6 +68,7 @@ if TYPE_CHECKING:
     from kbroker.drills.report_types import DrillReport, DrillResult
     from kbroker.harness.control.hub import Hub
 
+INCONCLUSIVE_STATUS: Final = 75  # EX_TEMPFAIL: another run may settle it
 _FILES: Final = {"report": html_text, "json": json_text, "junit": junit_text}
 # What the command that reruns one drill leaves out, and the options that differ from their names.
 _NOT_REPEATED: Final = (
@@ -186,6 +188,8 @@ def run(arguments: argparse.Namespace) -> int:
 def exit_status(report: DrillReport) -> int:
     if report.interrupted_by is not None:
         return 128 + signal.Signals[report.interrupted_by]
+    if report.is_inconclusive:
+        return INCONCLUSIVE_STATUS
     return CHECK_FAILED_STATUS if report.has_failed else int(report.has_shown_nothing)
 
 

@@ -6,7 +6,7 @@ Raise `FORMAT` in `reports/files.py` if one is renamed, removed or given another
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal, TypeAlias
 
 from kbroker.testing.results import Finding
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from .faults.fault import Question
 
 ScenarioOutcome: TypeAlias = Literal[
-    "ok", "warning", "accepted", "failed", "not reached", "untried"
+    "ok", "warning", "accepted", "inconclusive", "failed", "not reached", "untried"
 ]
 # The worst first. "other" is for tests that fail, a service without results, and the like.
 Harm: TypeAlias = Literal["lost", "wrong", "stuck", "duplicated", "reordered", "other"]
@@ -74,6 +74,7 @@ class DrillFinding(Finding):
     duplicated_in: list[str] = field(default_factory=list)
     is_of_setup: bool = False  # a command or an option has failed the baseline run; it is no bug
     sightings: str = ""  # the end of `message` that says why an unconfirmed error is a warning
+    doubt: str = ""  # why this warning's harm may not be the service's own, and how to find out
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -200,7 +201,7 @@ class DrillResult:
     """
 
     name: str
-    result: Literal["ok", "failed", "not reached"]
+    result: Literal["ok", "inconclusive", "failed", "not reached"]
     reason: str  # one clause: why it failed or was not reached, or a remark on a result "ok"
     fault: str  # a sentence on what the drill does
     questions: list[Question]  # those that this drill can answer
@@ -302,8 +303,15 @@ class DrillReport:
 
     @property
     def has_failed(self) -> bool:
+        """True if the run has not passed. That includes an inconclusive run."""
         is_unproven = bool(self.failed_essentials or self.unverified_promises)
-        return is_unproven or any(each.result == "failed" for each in self.drills)
+        return is_unproven or any(e.result in ("failed", "inconclusive") for e in self.drills)
+
+    @property
+    def is_inconclusive(self) -> bool:
+        """True if the run has failed only for harm that may not be the service's own."""
+        others = [each for each in self.drills if each.result != "inconclusive"]
+        return self.has_failed and not replace(self, drills=others).has_failed
 
     @property
     def has_shown_nothing(self) -> bool:

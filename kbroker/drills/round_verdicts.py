@@ -10,10 +10,11 @@ from .events.proof import INHERITED
 from .faults.scenarios import Scenario
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from .events.observations import Observations
     from .report_types import DrillFinding, PromiseName
+    from .seen_harm import SeenHarm
 
 # Counts records by a promise, its state and a place. The state is HELD, BROKEN, or the reason why
 # the promise was not checked.
@@ -24,7 +25,7 @@ BROKEN: Final = "broken"
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The findings of one round. An error is a suspicion until it recurs or is evident."""
+    """The findings of one round. An error that is not among its `harms` must recur to count."""
 
     observed: Observations
     findings: Sequence[DrillFinding] = ()  # errors first, and among them the worst harm
@@ -37,9 +38,7 @@ class Verdict:
     # from this verdict's.
     other_rounds: Sequence[Verdict] = ()
     account: Account = field(default_factory=dict)  # empty until the start has ended
-    # The rules of its errors that slowness cannot explain, so that they need not recur.
-    evident: Collection[str] = ()
-    is_beside_others: bool = False  # another job has run during its start
+    harms: Sequence[SeenHarm] = ()  # its findings that are harm to the results
     is_interim: bool = False  # its failure is confirmed, and is still being reduced
 
     @property
@@ -50,6 +49,11 @@ class Verdict:
     def has_loss(self) -> bool:
         """True if records were lost, as an error or a warning. An accepted loss does not count."""
         return any(each.rule == "lost" and each.level != "note" for each in self.findings)
+
+    @property
+    def is_inconclusive(self) -> bool:
+        """True if it has no error, but has harm that may not be the service's own."""
+        return not self.errors and any(each.doubt for each in self.findings)
 
     @property
     def is_accepted(self) -> bool:
@@ -82,8 +86,8 @@ class FinalVerdicts(Mapping[Scenario, Verdict]):
 
     A scenario can be run in several rounds, as when two `[[keep]]` entries have it, and all their
     verdicts are stored. A lookup returns the first verdict with an error. Without any error it
-    prefers a loss, then a round whose faults happened, then a warning, and among equals the
-    latest.
+    prefers an inconclusive one, then a loss, then a round whose faults happened, then a warning,
+    and among equals the latest.
     """
 
     def __init__(self) -> None:
@@ -96,19 +100,17 @@ class FinalVerdicts(Mapping[Scenario, Verdict]):
     ) -> None:
         """Store the verdict on a scenario that was run in a sequence with the scenarios `others`.
 
-        It replaces the stored verdict for that sequence, unless that has a final error, or has lost
-        records while the new one has no error. `seconds` is the total time spent on the scenario.
+        It replaces the stored verdict for that sequence, unless that has a final error, or is
+        inconclusive or has lost records while the new one has no error. `seconds` is the total time
+        spent on the scenario.
         """
         self._seconds[scenario] = seconds
         if verdict.observed.unreached is None:
             self.reached.add(scenario)
         rounds, key = self._rounds.setdefault(scenario, {}), tuple(others)
         old = rounds.get(key)
-        if (
-            old is None
-            or old.is_interim
-            or not (old.errors or (old.has_loss and not verdict.errors))
-        ):
+        is_graver = old is not None and (old.is_inconclusive or old.has_loss) and not verdict.errors
+        if old is None or old.is_interim or not (old.errors or is_graver):
             rounds.pop(key, None)
             rounds[key] = verdict
 
@@ -138,4 +140,5 @@ class FinalVerdicts(Mapping[Scenario, Verdict]):
 
 def _weight(verdict: Verdict) -> tuple[bool, ...]:
     has_warning = any(each.level == "warning" for each in verdict.findings)
-    return verdict.has_loss, verdict.observed.unreached is None, has_warning, verdict.is_accepted
+    is_reached = verdict.observed.unreached is None
+    return verdict.is_inconclusive, verdict.has_loss, is_reached, has_warning, verdict.is_accepted

@@ -168,11 +168,14 @@ def mistake_of(finding: DrillFinding) -> tuple[str, ...]:
     finding of the checker, since those causes name the fault.
     """
     cause = finding.cause if finding.rule in OWN_RULES else ""
-    return finding.rule, finding.level, cause, finding.fix, finding.service
+    return finding.rule, finding.level, cause, finding.fix, finding.service, finding.doubt
 
 
 def remarks_in(drills: Sequence[DrillResult]) -> list[Remark]:
-    """Return the drills' warnings and then their notes, merging those about the same mistake."""
+    """Return the drills' warnings and then their notes, merging those about the same mistake.
+
+    The warnings that make a drill inconclusive come first.
+    """
     remarks: dict[tuple[str, ...], Remark] = {}
     for drill in drills:
         for finding in drill.findings:
@@ -180,7 +183,16 @@ def remarks_in(drills: Sequence[DrillResult]) -> list[Remark]:
                 names = remarks.setdefault(mistake_of(finding), Remark(finding, [])).drills
                 if drill.name not in names:
                     names.append(drill.name)
-    return sorted(remarks.values(), key=lambda each: each.finding.level == "note")
+    return sorted(remarks.values(), key=lambda e: (e.finding.level == "note", not e.finding.doubt))
+
+
+def level_text(finding: DrillFinding) -> str:
+    return "inconclusive" if finding.doubt else finding.level
+
+
+def doubt_in(report: DrillReport) -> str:
+    """Say why the first inconclusive drill is so and how to find out, or return an empty string."""
+    return next((e.doubt for each in report.drills for e in each.findings if e.doubt), "")
 
 
 def unchecked_in(drills: Sequence[DrillResult]) -> list[str]:
@@ -200,6 +212,7 @@ def conclusion(report: DrillReport) -> str:
     """Sum up a run: whether it was cut short, its results, and how to rerun it."""
     missed = names_text([each.name for each in report.failed_essentials])
     sentences = [
+        f"The run is inconclusive. {doubt_in(report)}" if report.is_inconclusive else "",
         f"The run fails, because {missed} did not happen." if missed else "",
         *map(unverified_text, report.unverified_promises),
         f"Interrupted by {report.interrupted_by}." if report.interrupted_by else "",
@@ -238,6 +251,7 @@ def _tally(report: DrillReport) -> str:
     tally = f"{counts['ok'] - warned - accepted} ok, "
     tally += f"{warned} with a warning, " if warned else ""
     tally += f"{accepted} accepted, " if accepted else ""
+    tally += f"{counts['inconclusive']} inconclusive, " if counts["inconclusive"] else ""
     untried = sum(each.is_untried for each in report.drills)
     tally += f"{counts['failed']} failed, {counts['not reached'] - untried} not reached"
     tally += f", {untried} untried" if untried else ""

@@ -6,6 +6,7 @@ import re
 import sys
 import tempfile
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 
 import pytest
@@ -61,7 +62,11 @@ def record(arguments):
 
     def note_start(_options, _reference, start):
         baseline_pages = [each.page for each in baseline_runs[-1][1].rounds]
-        starts.append(([each for each in learned if each not in baseline_pages], start))
+        # A start is judged several times, and the last time counts.
+        earlier = [pages for pages, each in starts if each.ledger is start.ledger]
+        starts[:] = [each for each in starts if each[1].ledger is not start.ledger]
+        new = [each for each in learned if each not in baseline_pages]
+        starts.append(([*dict.fromkeys(chain(*earlier, new))], start))
         learned.clear()
 
     def note_baseline(options, run):

@@ -382,6 +382,11 @@ class Fault:
         return bool(self.singles_out or has_process or self.call_fault or self.request_filter)
 
     @property
+    def fails_one_record(self) -> bool:
+        """True if the calls for one record keep failing, while those for others work."""
+        return self.call_fault is not None and self.call_fault.spread is Spread.RECORD
+
+    @property
     def story_clause(self) -> str:
         return self.past or self.clause
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Literal
 
 from kbroker.common.text import count_text
 from kbroker.drills.catalogue import BASELINE, NamedDrill
@@ -35,7 +35,7 @@ BACKLOG_RESULTS: Final = (
     "The results of the backlog, because its records duplicate those of the seed. Put {{id}} "
     "into the seed where it reaches the results."
 )
-_WORST_FIRST: Final = ("failed", "warning", "ok", "not reached", "untried")
+_WORST_FIRST: Final = ("failed", "inconclusive", "warning", "ok", "not reached", "untried")
 
 
 def baseline_result(options: Options, reference: Reference | None, verdict: Verdict) -> DrillResult:
@@ -143,18 +143,19 @@ def _result(
     ranked = sorted(verdicts, key=lambda each: _rank(each, known))
     worst, observed = ranked[0], ranked[0].observed
     outcome = _outcome(worst, known)
-    if outcome == "warning" and (errors := failing_warnings(options, worst.findings, known)):
+    if outcome != "failed" and (errors := failing_warnings(options, worst.findings, known)):
         rest = [each for each in worst.findings if each not in new_warnings(worst.findings, known)]
         ranked[0] = worst = replace(worst, findings=[*errors, *rest])
         outcome = "failed"
     by_mistake = {mistake_of(f): f for each in ranked[::-1] for f in each.findings[::-1]}
     findings = [f for each in ranked for f in each.findings if by_mistake[mistake_of(f)] is f]
     is_proved = any(each.is_reached for each in verdicts)
+    passed: Literal["ok", "not reached"] = "ok" if is_proved else "not reached"
     # Confirming a pair of faults has reduced it to this scenario.
     is_reduced_to = worst.same_as == str(observed.scenario)
     result = replace(
         result,
-        result="failed" if outcome == "failed" else "ok" if is_proved else "not reached",
+        result=outcome if outcome in ("failed", "inconclusive") else passed,
         reason=_reason(worst, ranked, known),
         findings=sorted(findings, key=worst_first),
         faults=list(dict.fromkeys(observed.transcript.faults))[:FAULTS_MAX],
@@ -181,7 +182,7 @@ def _result(
             fault=f"{observed.scenario.sentence} {_need_of_history(worst)}"
             + _in_production(observed.scenario),
         )
-    if outcome in ("failed", "warning") and drill.scenarios:
+    if outcome in ("failed", "inconclusive", "warning") and drill.scenarios:
         # A failure may have been reduced to fewer faults than the drill has.
         result = replace(result, repeat=repeat_command(options, str(observed.scenario)))
         return replace(result, fault=observed.scenario.sentence + _in_production(observed.scenario))
@@ -218,13 +219,16 @@ def _outcome(verdict: Verdict | None, known: Sequence[DrillFinding]) -> Scenario
         return "untried"
     if verdict.errors:
         return "failed"
+    if verdict.is_inconclusive:
+        return "inconclusive"
     if new_warnings(verdict.findings, known):
         return "warning"
     return "ok" if verdict.is_reached else "not reached"
 
 
 def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFinding]) -> str:
-    if found := worst.errors or new_warnings(worst.findings, known):
+    doubted = [each for each in worst.findings if each.doubt]
+    if found := worst.errors or doubted or new_warnings(worst.findings, known):
         clause = clause_of(found[0])
         if (unreached := worst.observed.unreached) is None:
             return clause

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 SERVICES_MAX: Final = 12  # that are named
 _PASSED: Final = ("ok", "warning", "accepted")
-_TRIED: Final = (*_PASSED, "failed")
+_TRIED: Final = (*_PASSED, "inconclusive", "failed")
 
 
 def scenarios_tried(report: DrillReport) -> int:
@@ -44,8 +44,8 @@ def services_without_own(report: DrillReport) -> list[str]:
 
 
 def coverage(report: DrillReport) -> str:
-    """Return a sentence on the faults and scenarios that a run tested, or "" if a drill failed."""
-    if any(each.result == "failed" for each in report.drills) or not report.essential:
+    """Return a sentence on the faults and scenarios that a run tested, or "" after harm."""
+    if any(e.result in ("failed", "inconclusive") for e in report.drills) or not report.essential:
         return ""
     due = [each for each in report.essential if each.state != "not applicable"]
     happened = [each for each in due if each.state == "happened"]

@@ -29,6 +29,7 @@ def json_text(report: DrillReport) -> str:
         "format": FORMAT,
         "bugs": [],  # only to put them at the top
         "summary": wording.conclusion(report),
+        "is_inconclusive": report.is_inconclusive,
         "coverage": coverage(report),
         **asdict(report),
     }
@@ -46,7 +47,7 @@ def junit_text(report: DrillReport) -> str:
     """Return JUnit XML with a test case for each drill and each `[[accept]]` entry.
 
     The drills that serve as a bug's example come first. A drill that was not reached, is untried or
-    has an accepted failure is marked as skipped.
+    has an accepted failure is marked as skipped, and an inconclusive one as an error.
     """
     seconds = f"{sum(each.seconds for each in report.drills):.3f}"
     told = [each.example.name for each in report.bugs]
@@ -90,6 +91,8 @@ def _test_case(drill: DrillResult) -> Element:
         rule = next((each.rule for each in wording.errors_in(drill)), "failed")
         case.append(element("failure", text.failure_text(drill), message=reason, type=rule))
         lines += wording.output_lines(drill, OUTPUT_LINES_MAX)
+    elif drill.result == "inconclusive":
+        case.append(element("error", "\n".join(lines), message=reason, type=drill.result))
     elif drill.result == "not reached" or drill.outcome == "accepted":
         case.append(element("skipped", message=f"{drill.outcome}: {reason}"))
     elif reason:

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 # The style sheet draws a small ring for an untried scenario.
 SIGNS: Final[dict[ScenarioOutcome, str]] = {
     "failed": "✕",
+    "inconclusive": "?",
     "warning": "!",
     "accepted": "\N{MULTIPLICATION X}",
     "ok": "✓",
@@ -105,7 +106,7 @@ def _service(name: str, squares: Sequence[_Square]) -> Element:
     tally = ", ".join(f"{counts[each]} {each}" for each in SIGNS if counts[each])
     summary = element("summary", element("b", one_line(name) or WHOLE), f" {tally}")
     folded = element("details", summary, *_tables(squares))
-    if counts["failed"] or counts["warning"]:
+    if counts["failed"] or counts["inconclusive"] or counts["warning"]:
         folded.set("open", "")
     return folded
 

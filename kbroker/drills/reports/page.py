@@ -66,6 +66,7 @@ def html_text(report: DrillReport) -> str:
         element("style", Path(__file__).with_suffix(".css").read_text("utf-8")),
     )
     status = "failed" if report.has_failed else "ok" if wording.is_success(report) else "warning"
+    status = "inconclusive" if report.is_inconclusive else status
     services = wording.names_text([each.name for each in report.services], SERVICES_MAX)
     subject = element("code", one_line(services or commands.join(report.command)))
     header = element(
@@ -229,7 +230,7 @@ def _finding(finding: DrillFinding, drills: Sequence[str] = ()) -> Element:
     rule = element(
         "code", wording.of_service(finding.service, one_line(finding.rule)), class_="rule"
     )
-    badge = None if finding.level == "error" else _badge(finding.level)
+    badge = None if finding.level == "error" else _badge(wording.level_text(finding))
     harm, seen = wording.harm_text(finding), ("Seen in", ", ".join(drills))
     results = ("Results", _list(wording.result_lines(finding, RESULTS_MAX), "results"))
     cause = ("Likely mistake" if finding.rule in wording.OWN_RULES else "Cause", finding.cause)
@@ -238,13 +239,13 @@ def _finding(finding: DrillFinding, drills: Sequence[str] = ()) -> Element:
     elif wording.is_unexplained(finding):
         cause = ("Cause", "unknown")
     name = ("Id" if finding.cause else "Symptom", finding.id)
-    fix = ("Fix", finding.fix)
+    fix, doubt = ("Fix", finding.fix), ("Doubt", finding.doubt)
     if finding.headline:
         title = element("h3", badge, " ", rule, " ", one_line(finding.headline), class_="headline")
-        facts = _facts(cause, name, fix, ("In all", harm), results, seen)
+        facts = _facts(cause, name, fix, ("In all", harm), results, seen, doubt)
     else:
         title = element("h3", badge, " ", rule, " ", harm)
-        facts = _facts(results, cause, name, fix, seen)
+        facts = _facts(results, cause, name, fix, seen, doubt)
     return element(
         "div", title, _story(finding.story), _rest(finding.story), facts, class_="finding"
     )
@@ -289,7 +290,7 @@ def _fold_of(drill: DrillResult, told: Collection[str]) -> str:
     """Return the name of the collapsed section for a drill's row, or "" if it stays visible."""
     if drill.result == "failed":
         return "" if drill.name in told else _SAME_CAUSE
-    if drill.outcome in ("warning", "accepted") or drill.name == BASELINE.name:
+    if drill.outcome in ("inconclusive", "warning", "accepted") or drill.name == BASELINE.name:
         return ""
     return drill.outcome
 

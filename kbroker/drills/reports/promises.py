@@ -67,9 +67,12 @@ def _of_service(report: DrillReport) -> list[PromiseLine]:
     bugs = _by_promise(report, [each.harm for each in report.bugs])
     warnings = _by_promise(report, [*map(harm_of, warned)])
     accepted = _by_promise(report, [harm_of(each) for each in findings if each.accepted_by])
+    doubted = _by_promise(report, [harm_of(each) for each in findings if each.doubt])
     lines = [
         _broken(report, name, bugs[name])
         if name in bugs
+        else _line(name, "UNPROVEN", detail=f"kbroker saw {_harms_text(doubted[name])}")
+        if name in doubted
         else _unbroken(report, name, warnings.get(name, []), accepted.get(name, []))
         for name in promises_in(report)
     ]

@@ -53,6 +53,9 @@ def _verdict(report: DrillReport) -> str:
     if report.interrupted_by:
         so_far = tried if count else "no scenario was tried"
         return f"INTERRUPTED by {report.interrupted_by}: {so_far}."
+    if report.is_inconclusive:
+        scenarios = count_text(count, "scenario")
+        return f"INCONCLUSIVE: tried {scenarios} and saw harm that may not be the service's own."
     if report.has_failed and not count and report.bugs:
         return f"FAILED: found {found} before any scenario was tried."
     if setup_problem(report) is not None:
@@ -65,7 +68,7 @@ def _verdict(report: DrillReport) -> str:
         subject = wording.subject_of(report)
         return f"BASELINE PASSED: ran the {subject} without faults and found {found}."
     if not count:
-        return "INCONCLUSIVE: nothing failed, but no scenario was tried."
+        return "NOT TESTED: nothing failed, but no scenario was tried."
     return f"PASSED: {tried}."
 
 
@@ -114,6 +117,8 @@ def _next_step(report: DrillReport) -> str:
     if report.bugs:
         which = "each bug" if report.bugs[1:] else "the bug"
         return f'Next: fix {which} above, and check the fix with its "Rerun it" command.'
+    if report.is_inconclusive and not report.interrupted_by:
+        return wording.doubt_in(report)
     if _has_passed_baseline_alone(report):
         return "Next: to try the faults, run this again without --only and --skip."
     if report.has_failed or not scenarios_tried(report):

@@ -61,6 +61,8 @@ def line(result: DrillResult, baseline: DrillResult | None = None, width: int = 
     reason = _short(wording.reason_of(news))
     if result.result == "not reached":
         outcome = f"{result.outcome}: {reason}" if reason else result.outcome
+    elif result.result == "inconclusive":
+        outcome = f"INCONCLUSIVE  {reason}"
     elif result.outcome == "accepted":
         outcome = f"accepted: {reason}"
     elif result.same_as:
@@ -145,8 +147,8 @@ def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
     lines = []
     for each in remarks[:REMARKS_MAX]:
         names = one_line(wording.names_text(each.drills))
-        lines.append(f"{each.finding.level.capitalize()} in {names}:")
-        lines += _indented(_finding_lines(each.finding))
+        lines.append(f"{wording.level_text(each.finding).capitalize()} in {names}:")
+        lines += _indented([*_finding_lines(each.finding), *filter(None, [each.finding.doubt])])
     if rest := len(remarks[REMARKS_MAX:]):
         lines.append(f"and {count_text(rest, 'more warning or note', 'more warnings or notes')}")
     return lines
@@ -160,11 +162,12 @@ def _brief_remarks(report: DrillReport) -> list[str]:
     remarks = wording.remarks_in(report.drills)
     warnings = [each for each in remarks if each.finding.level == "warning"]
     # Harm to the results matters more than what the checker fears.
-    warnings.sort(key=lambda each: each.finding.rule not in wording.OWN_RULES)
+    warnings.sort(key=lambda e: (not e.finding.doubt, e.finding.rule not in wording.OWN_RULES))
     for each in warnings[:BRIEF_WARNINGS_MAX]:
         names, seen = one_line(wording.names_text(each.drills)), each.finding.sightings
         harm = replace(each.finding, message=each.finding.message.removesuffix(seen))
-        lines.append(f"Warning in {names}: {_short(wording.finding_title(harm))}{seen}")
+        level = wording.level_text(harm).capitalize()
+        lines.append(f"{level} in {names}: {_short(wording.finding_title(harm))}{seen}")
     if rest := len(warnings[BRIEF_WARNINGS_MAX:]):
         lines.append(f"--verbose shows {count_text(rest, 'more warning')}.")
     for entry in report.accepted:

@@ -16,6 +16,7 @@ import trio
 
 from kbroker.drills.faults.moments import Link, Phase
 from kbroker.drills.faults.profile import TIMER_S, Profile
+from kbroker.drills.faults.scenarios import Scenario
 from kbroker.drills.judge.baseline.failures import JOINS_LATE, MAY_BE_LATE, OTHER_OUTCOMES
 from kbroker.drills.judge.baseline.run import failed_round, judge_baseline
 from kbroker.drills.judge.inputs import BaselineRound, BaselineRun
@@ -23,6 +24,7 @@ from kbroker.drills.plan.waiting import AUTO_COMMIT_S, baseline_end
 from kbroker.drills.run.rounds.invariant import violation_of
 from kbroker.drills.run.rounds.observation import end_round, new_round, with_end, with_rate
 from kbroker.drills.run.rounds.readiness import wait_first_result
+from kbroker.drills.run.rounds.round_runner import run_round
 from kbroker.drills.run.services.description import System
 from kbroker.drills.run.services.resource_usage import Usage
 from kbroker.drills.run.system.live_system import START_MARGIN
@@ -55,6 +57,7 @@ if TYPE_CHECKING:
 # never be found stuck.
 RESULTS_A_RECORD: Final = 10
 RESULTS_MORE: Final = 100
+CHANCE_S: Final = 20.0  # of rounds that look for a field which changes by chance
 MAY_BE_PARTIAL: Final = (
     "Results that come late, as from an outbox. The baseline run ended with fewer results than "
     "records. If more were due, put {{id}} into the seed where it reaches each result."
@@ -111,18 +114,24 @@ async def baseline_run(
     return replace(verdict, observed=observed, findings=findings), system
 
 
-async def learn_varying_fields(system: System) -> None:
+async def learn_varying_fields(system: System, may_be_chance: Callable[[], bool]) -> None:
     """Run the test input without faults again, and ignore from now on output fields that changed.
 
     A field such as the current minute is constant during the short baseline run. When it changes
-    later, it would look like a wrong result.
+    later, it would look like a wrong result. A field that changes by chance may need many rounds to
+    do so again, so further ones follow while `may_be_chance` returns True.
     """
-    expected_results = system.reference.expected_results
-    # No other job may run, or a field that it has corrupted would be ignored from now on.
-    async with system.turns.alone(), start_system(system) as live:
-        observed = await BaselineRunner().at_once(live, len(expected_results.expected.outputs))
+    expected_results, deadline = system.reference.expected_results, trio.current_time() + CHANCE_S
+    async with start_system(system) as live:
+        first = await BaselineRunner().at_once(live, len(expected_results.expected.outputs))
+        can_go_on = system.can_share_start and first.observed.end == "finished"
+        expected_results.learn(first.page)
+        while can_go_on and may_be_chance() and trio.current_time() < deadline:
+            can_go_on = (await run_round(live, Scenario())).end == "finished"
+            for page in live.ledger.last_changed:
+                expected_results.learn(page)
         await live.stop(may_hurry=True)
-    expected_results.learn(observed.page)
+    expected_results.learn(first.page)  # some results can be read only after the stop
 
 
 async def _attempt(runner: BaselineRunner, system: System, usage: Usage | None) -> _Attempt:

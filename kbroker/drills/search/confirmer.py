@@ -1,4 +1,4 @@
-"""Reruns a failed scenario on fresh services, to decide whether the failure is real.
+"""Reruns a failed scenario on fresh services, to see whether and how often it fails again.
 
 This module skips bugs that are already confirmed, limits the time for each failure (`Allowance`),
 and tries milder faults, such as a shorter outage (`reducing.py`). The reruns themselves, and the
@@ -92,15 +92,15 @@ class Confirmer:
         """Rerun a round that has an error, and pass its verdict to `on_ruling`. Raises UserError.
 
         An interim verdict comes as soon as the failure is confirmed, and the final one also after a
-        cancellation. Errors of bugs that are already confirmed need no reruns. Any other error
-        becomes a warning unless a rerun fails too.
+        cancellation. Errors of bugs that are already confirmed need no reruns. If no rerun
+        fails, `unconfirmed` says what becomes of the others.
         """
         scenario, known = suspect.observed.scenario, self._suspicions.known_errors(suspect)
         # A known bug would fail every rerun, and so seem to confirm the round's other errors too.
         old = self._known_bugs(suspect)
         if not (new := _without(old, suspect)).errors:
             self._suspicions.note_known(scenario)
-        if not (new.errors and (new.failures or self.time_s(new))):
+        if not (new.errors and self.time_s(new)):
             on_ruling(Ruling(self.without_reruns(suspect)))
             return
         self.announcer.announce(new)
@@ -109,7 +109,7 @@ class Confirmer:
         before_s, until = self._worklog.seconds(scenario), INTERRUPTED
         self._worklog.begin(scenario, f"confirming the failure in {scenario}")
         try:
-            if failure := reruns.failure or await self._confirm(reruns):
+            if failure := await self._confirm(reruns):
                 self.announcer.confirm(failure)
                 self._worklog.begin(scenario, f"reducing the failure in {scenario}")
                 if not failure.history:  # else the count decides which scenario is to blame
@@ -131,10 +131,7 @@ class Confirmer:
             on_ruling(ruling._replace(verdict=_with_known(known, ruling.verdict)))
 
     def without_reruns(self, suspect: Verdict, until: str = "") -> Verdict:
-        """Return a round's final verdict without rerunning it.
-
-        Errors of bugs that are already confirmed stay errors, and all others become warnings.
-        """
+        """Return a round's final verdict without rerunning it. Known bugs stay errors."""
         known = self._suspicions.known_errors(suspect)
         return _with_known(known, unconfirmed(_without(self._known_bugs(suspect), suspect), until))
 
@@ -251,4 +248,8 @@ def _with_known(known: Sequence[tuple[DrillFinding, Scenario]], found: Verdict) 
 def _without(bugs: Collection[BugKey], verdict: Verdict) -> Verdict:
     """Return a verdict without the errors that belong to any of `bugs`."""
     gone = [each for each in verdict.errors if bug_of(verdict.observed, each) in bugs]
-    return replace(verdict, findings=[each for each in verdict.findings if each not in gone])
+    return replace(
+        verdict,
+        findings=[each for each in verdict.findings if each not in gone],
+        harms=[each for each in verdict.harms if each.finding not in gone],
+    )

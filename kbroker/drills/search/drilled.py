@@ -33,6 +33,7 @@ from kbroker.testing import launcher
 
 from .baseline_run import baseline_run
 from .harm_without_faults import try_without_fault
+from .scenario_runner import Driver, ScenarioRunner
 from .search import Search
 
 if TYPE_CHECKING:
@@ -123,14 +124,14 @@ async def drill_service(
 
     listed = [each for each in drills if each.drill.name in NAMED or options.only]
     detailed = {scenario for each in listed for scenario in each.drill.scenarios}
-    search = Search(system, schedule, detailed, on_verdict)
+    search = Search(system, schedule, ScenarioRunner(system, Driver(), detailed), on_verdict)
     faultless = None
     with interruption.scope():
         async with plain_nursery() as nursery:
             nursery.start_soon(_follow, search, schedule, on_progress)
             await search.run()
             nursery.cancel_scope.cancel()
-        faultless = await try_without_fault(system, search.verdicts)
+        faultless = await try_without_fault(system, Driver(), search.verdicts)
     essential = essential_results(
         schedule,
         search.verdicts,

@@ -19,11 +19,12 @@ from kbroker.drills.faults.scenarios import Scenario
 from kbroker.drills.judge.explain.findings import with_cause
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import regraded
+from kbroker.drills.own_findings import worst_first
 from kbroker.drills.report_building.drills import baseline_result
 from kbroker.drills.round_verdicts import Verdict
-from kbroker.drills.run.system.system_start import start_system
+from kbroker.drills.seen_harm import outcome_of
 
-from .scenario_runner import Rounds
+from .scenario_runner import ScenarioRunner
 
 if TYPE_CHECKING:
     from kbroker.drills.events.observations import Observations
@@ -33,16 +34,24 @@ if TYPE_CHECKING:
     from kbroker.drills.run.services.description import System
     from kbroker.drills.run.system.live_system import LiveSystem
 
+    from .scenario_runner import Driver
+
 FAULTLESS_S_MAX: Final = 90.0  # enough for a timer of a minute
 MARGIN: Final = 1.25
 MARGIN_S: Final = 3.0  # for results that came while the service was being stopped
 ROUND_S_MIN: Final = 0.25  # between the beginnings of two rounds, which bounds their number
-_VERBS: Final = {"lost": "loses", "duplicated": "duplicates"}  # by rule, the worse first
+_OF_TIMERS: Final = ("lost", "duplicated")  # the harms after which these rounds are run
+_VERBS: Final = {
+    "lost": "loses",
+    "wrong": "gives wrong results for",
+    "duplicated": "duplicates",
+    "reordered": "reorders",
+}
 
 
 @dataclass(frozen=True, slots=True)
 class HarmWithoutFaults:
-    """A loss or duplication of records that happened in rounds without any fault."""
+    """Harm to the results that happened in rounds without any fault."""
 
     verdict: Verdict  # on its first round with that harm, which is its only error
     repeat: str  # the shell command with which the user can see this failure again
@@ -95,10 +104,12 @@ class HarmWithoutFaults:
         verdicts.revise(cleared)
 
 
-async def try_without_fault(system: System, verdicts: FinalVerdicts) -> HarmWithoutFaults | None:
+async def try_without_fault(
+    system: System, driver: Driver, verdicts: FinalVerdicts
+) -> HarmWithoutFaults | None:
     """Run the service without faults if a round has an unexplained loss or duplicates.
 
-    Returns the loss or duplication that this run shows, or None if it passes or is not needed.
+    Returns the harm that this run shows, or None if it passes or is not needed.
     Raises UserError.
     """
     suspects = [
@@ -115,7 +126,7 @@ async def try_without_fault(system: System, verdicts: FinalVerdicts) -> HarmWith
         f"Playing baseline rounds for {seconds:.0f} s, to see whether the harm in "
         f"{first.observed.scenario} needs any fault."
     )
-    found = await _first_harm(system, seconds)
+    found = await _first_harm(system, driver, seconds)
     return None if found is None else HarmWithoutFaults(found, _repeat_command(options, first))
 
 
@@ -125,7 +136,7 @@ def _is_unexplained(verdict: Verdict) -> bool:
     if _rereads(observed):
         return False
     if _is_doubtful(verdict):
-        return any(each.rule in _VERBS for each in (*verdict.errors, *verdict.suspected))
+        return any(each.rule in _OF_TIMERS for each in (*verdict.errors, *verdict.suspected))
     is_disturbed = any(
         e.summary.has_failures or e.exit is not None for e in observed.services.values()
     )
@@ -148,14 +159,15 @@ def _rereads(observed: Observations) -> bool:
     return any(each.has_new_group or each.shares_no_group for each in observed.services.values())
 
 
-async def _first_harm(system: System, seconds: float) -> Verdict | None:
-    """Run a fresh service without faults for `seconds`, and look for losses and duplicates.
+async def _first_harm(system: System, driver: Driver, seconds: float) -> Verdict | None:
+    """Run a fresh service without faults for `seconds`, and look for harm to its results.
 
-    Returns a failed verdict for the first loss, or else for the first unexplained duplicates, or
+    Returns a failed verdict for the worst harm, or else for the first unexplained duplicates, or
     else None.
     """
-    async with start_system(system) as live:
-        rounds, deadline = Rounds(system, live, [Scenario()]), trio.current_time() + seconds
+    runner = ScenarioRunner(system, driver, [Scenario()])
+    async with runner.start(Scenario(), is_thorough=True) as rounds:
+        live, deadline = rounds.live, trio.current_time() + seconds
         so_far: list[Verdict] = []
         has_duplicates = False
         while rounds.can_go_on and not has_duplicates and trio.current_time() < deadline:
@@ -165,11 +177,9 @@ async def _first_harm(system: System, seconds: float) -> Verdict | None:
             await trio.sleep_until(next_s)
         if not system.can_share_start and live.has_read:  # its timers run without input too
             await trio.sleep_until(deadline)
-        await rounds.conclude()
-    rounds.judge_finally()
-    for verdict in rounds.verdicts:
-        if lost := next((each for each in verdict.errors if each.rule == "lost"), None):
-            return _failed(verdict.observed, lost)
+    if failing := [each for each in runner.harms if outcome_of([each]) == "failed"]:
+        worst = min(failing, key=lambda each: worst_first(each.finding))
+        return _failed(worst.observed, worst.finding)
     for count, verdict in enumerate(rounds.verdicts, 1):
         if duplicated := _needless_duplicates(live, rounds.verdicts[:count]):
             return _failed(verdict.observed, duplicated)

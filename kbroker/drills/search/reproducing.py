@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 import trio
 
 from kbroker.common.text import count_text
-from kbroker.drills.judge.grade.facts import Fact
-from kbroker.drills.judge.grade.levels import regraded
+from kbroker.drills.own_findings import worst_first
 from kbroker.drills.plan.ranking import is_long_wait
+from kbroker.drills.seen_harm import outcome_of
 from kbroker.drills.wording import STALLS
 
 if TYPE_CHECKING:
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
 RERUNS: Final = 3
 MISSES_MAX: Final = 3  # further reruns, in place of those whose fault did not happen
 REDUCTIONS_MAX: Final = 12  # attempts to leave out some rounds of a history
-_OF_WAITS: Final = ("lost", *STALLS)  # a service that is only slow also gets these
 
 
 class Rerun(NamedTuple):
@@ -65,8 +64,7 @@ class Reproduction:
 
     def __init__(self, suspect: Verdict, rerun: Rerunner, allowance: Allowance) -> None:
         self.suspect, self.allowance, self._rerun = suspect, allowance, rerun
-        # The simplest confirmed form. The suspect may itself count as a rerun of an earlier one.
-        self.failure = replace(suspect, repeats=1) if suspect.failures else None
+        self.failure: Verdict | None = None  # the simplest confirmed form
         self.slow: Rerun | None = None  # a rerun that has passed only thanks to its long wait
         self._passes = 0  # of the suspect's scenario by itself
         self._sightings = 1
@@ -85,7 +83,7 @@ class Reproduction:
         A slow service gets all its reruns too, since it could also lose a record now and then.
         """
         scenarios, former = [*earlier, seen.observed.scenario], self.failure
-        may_be_late = seen.errors[0].rule in _OF_WAITS or seen.observed.violation is not None
+        may_be_late = seen.errors[0].rule in STALLS and outcome_of(seen.harms) == "ok"
         count, misses, repeats = 0, 0, rerun_count(*scenarios)
         while count < repeats:
             if (count or misses) and not (earlier or self.allowance.admits(scenarios)):
@@ -157,10 +155,10 @@ class Reproduction:
     def without_failure(self, until: str = "") -> Verdict:
         """Return the verdict on a suspect that has not failed again by itself.
 
-        Its errors become warnings, or a note if the service turns out to be only slow: on a busy
-        machine they may have been a rare bug. `until` says what has cut the reruns short.
+        A stall becomes a remark if the service turns out to be only slow. `until` says what has cut
+        the reruns short.
         """
-        if self.slow is None or self.suspect.evident:
+        if self.slow is None:
             return unconfirmed(replace(self.suspect, repeats=self._passes), until, self._sightings)
         first, scenario = self.suspect.errors[0], self.suspect.observed.scenario
         passed, slow_s = self.slow
@@ -200,12 +198,23 @@ async def _reduced(
 
 
 def unconfirmed(suspect: Verdict, until: str = "", sightings: int = 1) -> Verdict:
-    """Return a verdict with its errors turned into warnings, since no rerun has confirmed them."""
+    """Return the verdict on a round whose errors no rerun has confirmed.
+
+    Harm to the results counts all the same, by `outcome_of`. Any other error becomes a warning.
+    """
     none = "no rerun had ended" if until else "was not rerun"
     how = f"not in {count_text(suspect.repeats, 'rerun')}" if suspect.repeats else none
     often = f"{sightings} times{until or ', but not confirmed'}"
     seen = f" (seen once, and {how}{until})" if sightings == 1 else f" (seen {often})"
-    warnings = [regraded(e, Fact.NOT_CONFIRMED) for e in suspect.errors]
-    findings = [replace(each, message=each.message + seen, sightings=seen) for each in warnings]
+    findings, suspected = [], []
+    for error in suspect.errors:
+        found = next((e.as_reported for e in suspect.harms if e.finding == error), None)
+        if found is None or found.doubt:
+            suspected.append(error)
+            found = replace(
+                found or error, level="warning", message=error.message + seen, sightings=seen
+            )
+        findings.append(found)
+    findings.sort(key=worst_first)
     findings += (each for each in suspect.findings if each.level != "error")
-    return replace(suspect, findings=findings, failures=0, suspected=suspect.errors)
+    return replace(suspect, findings=findings, failures=0, suspected=suspected)

@@ -17,29 +17,25 @@ import trio
 
 from kbroker.drills.accepting.matching import spoils
 from kbroker.drills.accepting.rechecking import scenarios_to_recheck
-from kbroker.drills.bug_keys import bug_of
-from kbroker.drills.round_verdicts import FinalVerdicts
+from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
+from kbroker.drills.seen_harm import outcome_of
 from kbroker.harness.control.link import plain_nursery
 
 from .agenda import Agenda
 from .budget import Budget
 from .confirmer import INTERRUPTED, Confirmer
-from .evident import fail_evident, is_diagnosed
 from .reproducing import unconfirmed
-from .scenario_runner import ScenarioRunner
 from .suspicions import Suspicions
 from .worklog import Worklog
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Sequence
+    from collections.abc import Callable, Sequence
 
-    from kbroker.drills.bug_keys import BugKey
     from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.plan.schedule import Schedule
-    from kbroker.drills.round_verdicts import Verdict
     from kbroker.drills.run.services.description import System
 
-    from .scenario_runner import Rounds
+    from .scenario_runner import Rounds, ScenarioRunner
     from .suspicions import Ruling
 
 ESSENTIAL_RETRIES: Final = 2  # a busy machine must not fail a service by making it miss a moment
@@ -52,15 +48,14 @@ class Search:
         self,
         system: System,
         schedule: Schedule,
-        detailed: Collection[Scenario],
+        scenario_runner: ScenarioRunner,
         on_verdict: Callable[[Scenario], None],
     ) -> None:
         """Prepare to try the scenarios of a schedule in order.
 
-        Scenarios in `detailed` keep their event timeline for the report even if they pass.
         `on_verdict` is called with a scenario whenever its verdict is added or changed.
         """
-        self.verdicts = FinalVerdicts()  # each error in them is confirmed or evident
+        self.verdicts = FinalVerdicts()
         # The user's kept sequences of scenarios that have not been run in full, each with the
         # reason once it has been tried.
         self.missed_histories = {tuple(each): "" for each in schedule.histories}
@@ -69,8 +64,6 @@ class Search:
         self._histories = deque(self.missed_histories)
         self._suspected: deque[Verdict] = deque()  # the first is being confirmed
         self._retried: Counter[Scenario] = Counter()  # how often each was put back after a miss
-        # The losses that a start has given the whole patience, and whether it ran alone.
-        self._waited_out: set[tuple[BugKey, bool]] = set()
         # The rounds that await their final verdict, by their scenario and those before it. An
         # interrupted run reports them without reruns.
         self._unsettled: dict[tuple[Scenario, ...], Verdict] = {}
@@ -82,7 +75,7 @@ class Search:
         self._agenda = Agenda(
             system, scenarios, self._essential, self._budget, self._suspicions.is_foreseeable
         )
-        self._scenario_runner, self._worklog = ScenarioRunner(system, detailed), Worklog()
+        self._scenario_runner, self._worklog = scenario_runner, Worklog()
         self._confirmer = Confirmer(
             system,
             self._scenario_runner,
@@ -112,13 +105,36 @@ class Search:
                     for _ in range(options.jobs):
                         jobs.start_soon(self._work)
                 await self._recheck_accepted()
-            for scenario in fail_evident(self.verdicts, seem_separate=self._system.seems_separate):
-                self._on_verdict(scenario)
         finally:
             for (scenario, *earlier), verdict in list(self._unsettled.items()):
                 final = self._confirmer.without_reruns(verdict, INTERRUPTED)
                 self._confirmer.announcer.close(scenario, final, INTERRUPTED)
                 self._settle(scenario, earlier, final)
+            self._report_other_harm()
+
+    def _report_other_harm(self) -> None:
+        """Add each harm that counts to `self.verdicts`, unless they have such a failure already.
+
+        They may lack harm that only a rerun has seen, or whose scenario has passed a second try.
+        """
+        harms, verdicts = self._scenario_runner.harms, self.verdicts
+        failed = {
+            (error.rule, error.service)
+            for scenario in verdicts
+            for each in verdicts.on_rounds(scenario)
+            for error in each.errors
+        }
+        for harm in sorted(harms, key=lambda each: each.doubt is not None):
+            scenario, outcome = harm.observed.scenario, outcome_of([harm])
+            if outcome == "ok" or (kind := (harm.finding.rule, harm.finding.service)) in failed:
+                continue
+            if outcome == "failed":
+                failed.add(kind)
+            elif scenario in verdicts and verdicts[scenario].is_inconclusive:
+                continue
+            verdict = Verdict(harm.observed, [harm.as_reported])
+            verdicts.add_repeat(scenario, verdict, self._worklog.seconds(scenario))
+            self._on_verdict(scenario)
 
     async def _recheck_accepted(self) -> None:
         """Rerun scenarios that passed although the user lists them as known failures.
@@ -203,7 +219,7 @@ class Search:
 
         If another parallel job asks to run alone, the run is cancelled `limit_s` seconds later.
         Then only verdicts with an error or a lost record are returned, and the last two scenarios
-        are queued again unless they have such a verdict.
+        are queued again unless they have such a verdict. A run with new harm is never cancelled.
         """
         begun = [first]
         with self._system.turns.giving_way(limit_s):
@@ -226,21 +242,8 @@ class Search:
 
         If `taken` is a list, further scenarios are taken from the agenda, and are appended to it.
         """
-        turns, has_recurred = self._system.turns, self._suspicions.has_recurred
-        is_thorough, overlaps = self._is_last_chance(scenarios[0]), turns.overlaps
-        losses: set[tuple[BugKey, bool]] = set()
-
-        async def at_loss(rounds: Rounds, so_far: Sequence[Verdict]) -> None:
-            is_alone = turns.overlaps == overlaps
-            if not (is_rerun and is_alone):
-                losses.update(self._new_losses(so_far, is_alone=is_alone) - self._waited_out)
-            if losses:
-                self._waited_out |= losses
-                turns.hold_on()
-                await rounds.wait_out()
-
-        start = self._scenario_runner.start(scenarios[0], is_thorough=is_thorough, at_loss=at_loss)
-        async with start as rounds:
+        is_thorough = self._is_last_chance(scenarios[0])
+        async with self._scenario_runner.start(scenarios[0], is_thorough=is_thorough) as rounds:
             for scenario in scenarios:
                 if rounds.can_go_on:
                     verdict = await self._run_round(rounds, scenario)
@@ -253,37 +256,16 @@ class Search:
                 verdict = await self._run_round(rounds, more)
             last = rounds.scenarios[-1]
             self._worklog.begin(last, f"waiting for the last results of {last}")
-            if is_rerun := has_recurred(verdict) and verdict.observed.end == "finished":
-                rounds.extend_last_wait()
         self._worklog.end()
-        is_alone = turns.overlaps == overlaps
-        verdicts = [replace(each, is_beside_others=not is_alone) for each in rounds.verdicts]
-        evident = [each for each in verdicts if "lost" in each.evident]
-        sure = {bug for bug, _ in self._new_losses(evident, is_alone=is_alone)}
-        self._waited_out -= {each for each in losses if each[0] not in sure}
-        # A second sighting counts as a failed rerun, if it has waited as long and has run alone.
-        if is_rerun and is_alone:
-            return [replace(each, failures=int(has_recurred(each))) for each in verdicts]
-        return verdicts
-
-    def _new_losses(
-        self, verdicts: Sequence[Verdict], *, is_alone: bool
-    ) -> set[tuple[BugKey, bool]]:
-        """Return the unconfirmed losses that could count without recurring. See `evident.py`."""
-        return {
-            (bug_of(each.observed, error), is_alone)
-            for each in verdicts
-            for error in each.errors
-            if error.rule == "lost"
-            if is_alone or self._system.seems_separate or is_diagnosed(error)
-            if error not in [known for known, _ in self._suspicions.known_errors(each)]
-        }
+        return rounds.verdicts
 
     async def _run_round(self, rounds: Rounds, scenario: Scenario) -> Verdict:
         """Run one scenario, keep its provisional verdict, and tell the budget how long it took."""
         began_s = trio.current_time()
         verdict = await rounds.run_round(scenario, self._budget.cut_s(scenario))
         self._note(verdict)
+        if any(map(self._scenario_runner.is_new, verdict.harms)):
+            self._system.turns.hold_on()  # only the end of the start shows whether it counts
         # A missing result may still come, and a start that ends now gets its final verdicts soon.
         if rounds.can_go_on and not verdict.has_loss:
             self._confirmer.announce(verdict)
@@ -302,14 +284,15 @@ class Search:
         can_wait = self._suspected or self._scenario_runner.has_late_results
         if not can_wait and self._suspicions.is_new(last) and self._confirmer.time_s(last):
             return None
-        return self._agenda.take(partial(self._can_follow, rounds.scenarios))
+        return self._agenda.take(partial(self._can_follow, rounds))
 
-    def _can_follow(self, earlier: Sequence[Scenario], scenario: Scenario) -> bool:
-        """Return True if a scenario can be run after the `earlier` ones without a restart."""
-        options, first = self._system.options, earlier[0]
+    def _can_follow(self, rounds: Rounds, scenario: Scenario) -> bool:
+        """Return True if a scenario can be run after the `rounds` so far without a restart."""
+        options, earlier = self._system.options, rounds.scenarios
+        first = earlier[0]
         if scenario.needs_new_broker or self._needs_to_be_alone(scenario):
             return False
-        if spoils(options.accepted, earlier, scenario):
+        if spoils(options.accepted, earlier, scenario) or rounds.would_hide_results(scenario):
             return False
         # The essential scenarios get their final verdicts before the budget begins.
         is_past = first in self._essential and scenario not in self._essential
@@ -361,7 +344,7 @@ class Search:
                 self._rerun_suspected()
 
     def _retry_if_missed(self, verdict: Verdict) -> None:
-        """Queue a verdict's scenario again if it was inconclusive and has retries left."""
+        """Queue a verdict's scenario again if its fault was missed and it has retries left."""
         observed, scenario = verdict.observed, verdict.observed.scenario
         is_missed = scenario in self._essential and not (verdict.is_reached or verdict.errors)
         if (observed.is_void or is_missed) and self._retried[scenario] < self._retries(scenario):
@@ -378,7 +361,7 @@ class Search:
         for each in reversed(list(self._suspected)):
             observed = each.observed
             # The essential ones always get their reruns.
-            if observed.scenario not in self._essential and not each.evident:
+            if observed.scenario not in self._essential and outcome_of(each.harms) != "failed":
                 self._suspected.remove(each)
                 self._unsettled.pop((observed.scenario, *observed.earlier), None)
                 self._suspicions.note_cleared(observed.scenario)

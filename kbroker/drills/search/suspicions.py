@@ -1,12 +1,12 @@
 """Decides which failed scenarios are rerun, and what follows from their reruns. It does no I/O.
 
-A single failure is only a suspicion, since a busy machine or a parallel job may have caused it. It
-fails the run once a fresh service shows it again, in any scenario, or if it is evident by itself
-(`evident.py`). Each bug is confirmed only once.
+A stall or an error of the checker is only a suspicion, since a busy machine may have caused it. It
+fails the run once a rerun shows it again. Harm to the results need not recur (`seen_harm.py`), and
+its reruns show how often it comes and which faults it needs. Each bug is confirmed only once.
 
 Reruns may exceed the time budget for scenarios that every run must try, whose outcome must not
-depend on it. They may also for each new kind of error, so that a loss does not stay a warning
-because a hang was found first. Other failures get reruns only if these should fit into the budget.
+depend on it. They may also for each new kind of error, so that a hang does not stay a warning
+because a loss was found first. Other failures get reruns only if these should fit into the budget.
 """
 
 from __future__ import annotations
@@ -17,7 +17,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.bug_keys import bug_of
-from kbroker.drills.wording import RESULT_HARMS
 
 from .reproducing import unconfirmed
 
@@ -29,7 +28,7 @@ if TYPE_CHECKING:
     from kbroker.drills.report_types import DrillFinding
     from kbroker.drills.round_verdicts import Verdict
 
-CONFIRMATIONS_MAX: Final = 8  # in the search; further suspicions stay warnings
+CONFIRMATIONS_MAX: Final = 8  # in the search; further failures get no reruns
 REDUCTION_S: Final = 60.0  # to find the first failure's smallest sizes, even beyond the budget
 OCCURRENCES_MAX: Final = 2  # once faults have shown known bugs so often, their scenarios come last
 
@@ -83,17 +82,6 @@ class Suspicions:
     def is_new(self, verdict: Verdict) -> bool:
         """Return True if a round has an error whose bug is not confirmed yet."""
         return len(self.known_errors(verdict)) < len(verdict.errors)
-
-    def has_recurred(self, verdict: Verdict) -> bool:
-        """Return True if a round only has unconfirmed harm that an earlier start has shown too.
-
-        Stalls and failed invariants do not count, since a round of the search gives up too soon.
-        """
-        if not self.is_new(verdict) or verdict.observed.violation is not None:
-            return False
-        seen = {bug_of(each.observed, error) for each in self.doubts for error in each.errors}
-        errors = verdict.errors
-        return all(e.rule in RESULT_HARMS and bug_of(verdict.observed, e) in seen for e in errors)
 
     def known_errors(self, suspect: Verdict) -> list[tuple[DrillFinding, Scenario]]:
         """Return the already confirmed errors in `suspect`, each with the scenario that showed it.

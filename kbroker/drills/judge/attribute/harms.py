@@ -130,9 +130,12 @@ def _is_unavoidable(part: Part) -> bool:
 
 
 def _set_aside(part: Part) -> Iterator[Case]:
-    set_aside = part.differences.set_aside
+    set_aside, observed = part.differences.set_aside, part.observed
+    is_records_fault = observed.awkward or any(e.fails_one_record for e in observed.scenario.faults)
+    lacks_results = any(each.is_missing for each in part.differences.exempt)
+    facts = Fact.of({Fact.MAY_GIVE_UP: is_records_fault or not lacks_results})
     for source in (ARCHIVED, REJECTED):
         if records := [each for each in set_aside if each.source == source]:
-            yield Case(Kind.GIVEN_UP, records, Fact.GIVEN_UP)
+            yield Case(Kind.GIVEN_UP, records, facts)
     if letters := [each for each in set_aside if each.source not in (ARCHIVED, REJECTED)]:
         yield Case(Kind.SET_ASIDE, letters)

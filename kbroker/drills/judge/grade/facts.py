@@ -65,7 +65,9 @@ class Fact(Flag):
     SEPARATE_TOPICS = auto()  # no result joins records of two topics
     HAS_STATE = auto()  # it keeps a changelog, as a stream processor does
 
-    GIVEN_UP = auto()  # a share group has archived the record, or the service has rejected it
+    # A share group has archived the record, or the service has rejected it. But the fault makes
+    # that very record fail each time, or no result is missing for it.
+    MAY_GIVE_UP = auto()
     WORKED_AFTER_RESTART = auto()  # a service exited in the baseline run, but its next start worked
 
     # The level that the checker has given to one of its own rules, unless that is an error.
@@ -74,7 +76,6 @@ class Fact(Flag):
 
     # These become known after a round has been graded.
     ACCEPTED = auto()  # an entry of [[accept]] covers the error or the warning
-    NOT_CONFIRMED = auto()  # the error has not come again on a fresh service
     NEEDS_NO_FAULT = auto()  # the loss or the duplicate also came in rounds without any fault
 
     @classmethod

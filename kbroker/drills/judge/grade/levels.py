@@ -56,12 +56,11 @@ RISK_OF_DUPLICATES: Final = (
 TABLE: Final = (
     Row(ANY, "note", Fact.ACCEPTED),
     Row(ANY, "error", Fact.NEEDS_NO_FAULT),
-    Row(ANY, "warning", Fact.NOT_CONFIRMED),
     #
     Row((COMMAND_FAILED,), "warning", Fact.WORKED_AFTER_RESTART),
     Row(("set-aside",), "note"),
     #
-    Row(LOST, "warning", Fact.GIVEN_UP),
+    Row(LOST, "warning", Fact.MAY_GIVE_UP),
     Row(LOST, "excused", Fact.HIT_BY_FAULT),
     #
     Row(WRONG, "excused", Fact.MAY_CHANGE_RESULTS),

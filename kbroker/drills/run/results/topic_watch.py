@@ -16,7 +16,6 @@ from kbroker.client.record_json.forms import PARTS
 from kbroker.client.records.reading import BEGINNING, Reader
 from kbroker.drills.events.trace import Location
 from kbroker.drills.faults.events import Archived, Settled
-from kbroker.drills.faults.fault import Spread
 from kbroker.drills.judge.compare.outputs import ARCHIVED, REJECTED, Output
 from kbroker.drills.run.services import share_groups
 from kbroker.harness.check.libraries import is_inner_topic
@@ -83,15 +82,15 @@ class Watch:
         self._brokers_due_s, self._reread_s = float("-inf"), REREAD_S_MIN
 
     def note_giving_up(self, event: Event, faults: Sequence[Fault]) -> None:
-        """Note the records that a share group drops with good reason, so they do not count as lost.
+        """Note the records that a share group gives up on, which are judged apart from others.
 
-        Good reasons are the delivery limit, and a rejection during a fault that makes one record
-        fail.
+        It does so at the delivery limit, and at a rejection during a fault that makes one record
+        fail. Any other rejection is an ordinary loss.
         """
         if isinstance(event, Archived):
             self._given_up.append((ARCHIVED, event.where, event.offsets))
         elif isinstance(event, Settled) and event.verb == "rejected" and not event.failure:
-            is_excused = any(e.call_fault and e.call_fault.spread is Spread.RECORD for e in faults)
+            is_excused = any(each.fails_one_record for each in faults)
             self._given_up += [(REJECTED, event.where, event.offsets)] * is_excused
 
     def note_truncation(self, ends: Mapping[TopicPartition, int]) -> None:

@@ -87,19 +87,23 @@ async def conclude(live: LiveSystem, rounds: Sequence[Observations]) -> list[Obs
     return list(rounds)
 
 
-async def wait_out(live: LiveSystem, rounds: Sequence[Observations], patience_s: float) -> bool:
-    """Give missing results the whole patience, after `conclude`. Raises ClientError.
+async def wait_out(
+    live: LiveSystem, rounds: Sequence[Observations], limits: Limits
+) -> list[Observations]:
+    """Give missing results and a failed invariant more time, after `conclude`. Raises ClientError.
 
-    Returns True if the service has had no input left, and the results can no longer come.
+    Returns `rounds`, without the failure of an invariant that holds by then. A service that seemed
+    to hang gets that time too, since a busy machine may only have held it up.
     """
-    if not _awaits_results(live, rounds[-1]):
-        return False
-    if live.ledger.separates_copies and live.feeder.is_idle:
-        await _feed_unjudged(live)  # a result may wait in a store for a full batch or window
-    live.round.limits = Limits(*(max(each, patience_s) for each in live.round.limits))
-    await _wait_for_results(live, rounds)
-    end, state = live.progress.end, live.progress.state
-    return end in ("finished", "stuck") and state.is_drained and not state.is_rebalancing
+    last, live.round.limits = rounds[-1], Limits(*map(max, live.round.limits, limits, strict=True))
+    if not (live.ledger.is_closed or _counting(live)().is_complete):
+        if last.end == "finished" and live.ledger.separates_copies and live.feeder.is_idle:
+            await _feed_unjudged(live)  # a result may wait in a store for a full batch or window
+        await _wait_for_all(live)
+    if last.violation is not None and await violation_of(live) is None:
+        last = replace(last, violation=None)
+    live.ledger.end_round(live.round.number)  # with the results that have come late
+    return [*rounds[:-1], last]
 
 
 async def stop_services(live: LiveSystem, rounds: Sequence[Observations]) -> list[Observations]:
@@ -370,11 +374,10 @@ async def _wait_for_results(
     If unread records are left in a topic after the wait, the scenarios that lack results are marked
     as unfinished, so that their results do not count as lost.
     """
-    progress, last, counting = live.progress, rounds[-1], _counting(live)
-    if not _awaits_results(live, last) or counting().is_complete:
+    progress, last = live.progress, rounds[-1]
+    if not _awaits_results(live, last) or _counting(live)().is_complete:
         return rounds
-    progress.begin(counting, live.round.limits.stuck_s, live.system.options.timeout_s)
-    end = await progress.decide(partial(last_end, limits=live.round.limits))
+    end = await _wait_for_all(live)
     if progress.state.is_drained or progress.state.is_complete:
         return rounds
     # The missing results may still wait in a topic, such as one for retries.
@@ -390,6 +393,12 @@ async def _wait_for_results(
         )
 
     return [unfinished(each) if differences[each.number].missing else each for each in rounds]
+
+
+async def _wait_for_all(live: LiveSystem) -> End:
+    """Wait until no result of any scenario is missing, or until the round's limits have passed."""
+    live.progress.begin(_counting(live), live.round.limits.stuck_s, live.system.options.timeout_s)
+    return await live.progress.decide(partial(last_end, limits=live.round.limits))
 
 
 def _awaits_results(live: LiveSystem, last: Observations) -> bool:

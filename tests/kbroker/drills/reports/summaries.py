@@ -7,7 +7,7 @@ from kbroker.drills.reports.summary import summary_lines
 from kbroker.drills.reports.text import brief, details
 
 PRIVATE_WORDS = re.compile(r"\b(moment|account|untried|repeat)s?\b", re.IGNORECASE)
-WITHOUT_SCENARIOS = ("BASELINE PASSED", "INCONCLUSIVE")
+WITHOUT_SCENARIOS = ("BASELINE PASSED", "NOT TESTED")
 PROMISE_LINE = re.compile(r"  (\w.{13}) (held so far|held|not checked|UNPROVEN|BROKEN)\b.*")
 
 

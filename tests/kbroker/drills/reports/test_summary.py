@@ -229,9 +229,9 @@ def test_a_suite_has_a_line_for_its_tests_and_one_for_its_clients(rules, tests, 
         ),
         (
             [drill("baseline"), missed("a")],
-            "INCONCLUSIVE: nothing failed, but no scenario was tried.",
+            "NOT TESTED: nothing failed, but no scenario was tried.",
         ),
-        ([], "INCONCLUSIVE: nothing failed, but no scenario was tried."),
+        ([], "NOT TESTED: nothing failed, but no scenario was tried."),
         (
             [drill("baseline", finding("lost"))],
             "FAILED: found 1 bug before any scenario was tried.",

@@ -11,8 +11,9 @@ from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.report_types import Accepted
 from kbroker.drills.run.services.description import System
-from kbroker.drills.search import scenario_runner
+from kbroker.drills.search.scenario_runner import Driver, ScenarioRunner
 from kbroker.drills.search.search import Search
+from kbroker.drills.wording import RESULT_HARMS
 from tests.kbroker.drills.samples import (
     DB,
     Books,
@@ -41,18 +42,20 @@ class LiveSystem:
 class World:
     """A service that loses the second of three orders in the scenarios that `loses` accepts."""
 
-    def __init__(self, monkeypatch):
-        for name in ("start_system", "run_round", "conclude", "wait_out", "stop_services"):
-            monkeypatch.setattr(scenario_runner, name, getattr(self, name))
+    def __init__(self):
+        # A test may replace a step of the driver with one that calls the method of that name.
+        self.driver = Driver()
+        for step in (each for each in vars(Driver) if not each.startswith("_")):
+            setattr(self.driver, step, getattr(self, step))
         self.books, self.starts, self.nodes = Books(), [], []
         self.open_count = 0
         self.reported_s = {}  # when each scenario was first reported as failed
         self.loses = lambda name: False
+        self.results_of = lambda orders: map(invoice, orders)
         self.findings = lambda name: []
         self.round_s, self.interrupted_at_s = 1, float("inf")
         self.delay_s = None  # after which a lost result comes after all
-        # Without it, the service has input left at each loss, which then counts only if it recurs.
-        self.can_wait_out, self.waits_s = False, []
+        self.waits_s = []  # for missing results, which take no time on this clock
 
     @asynccontextmanager
     async def start_system(self, system, limits, *, nodes, settings):
@@ -64,7 +67,7 @@ class World:
             yield live
             self.open_count -= 1
 
-    async def run_round(self, live, scenario, cut_s=None, **fields):
+    async def run_round(self, live, scenario, cut_s=None, results_of=None, **fields):
         await trio.sleep(self.round_s + scenario.is_drawn * scenario.wait_s)
         live.names.append(name := str(scenario))
         self.books.ledger = live.ledger
@@ -72,7 +75,7 @@ class World:
         self.orders = orders
         if self.loses(name):
             live.late.append(orders.pop(1))
-        self.books.add(*map(invoice, orders))
+        self.books.add(*(results_of or self.results_of)(orders))
         live.ledger.end_round(number := len(live.names))
         usual = {"findings": self.findings(name), "output": "printed"}
         return observed(name, number=number, **usual | fields)
@@ -85,13 +88,13 @@ class World:
             live.ledger.end_round(len(rounds))
         return rounds
 
-    async def wait_out(self, live, rounds, patience_s):
-        self.waits_s.append(patience_s)
-        if self.can_wait_out:
-            await trio.sleep(min(patience_s, self.delay_s or patience_s))
-            live.limits = live.limits._replace(late_s=patience_s)
-            await self.conclude(live, rounds)
-        return self.can_wait_out
+    async def wait_out(self, live, rounds, limits):
+        self.waits_s.append(limits.late_s)
+        live.limits = limits
+        return await self.conclude(live, rounds)
+
+    async def learn_varying_fields(self, system, may_be_chance):
+        pass
 
     async def stop_services(self, live, rounds):
         return rounds
@@ -119,8 +122,8 @@ class World:
 
         def on_verdict(scenario):
             verdict = made.verdicts[scenario]
-            is_sure = verdict.failures or verdict.same_as or verdict.evident
-            assert is_sure or not verdict.errors, "it is unconfirmed"
+            is_sure = verdict.failures or verdict.same_as
+            assert is_sure or all(e.rule in RESULT_HARMS for e in verdict.errors), "unconfirmed"
             told.add(scenario)
             if verdict.errors:
                 self.reported_s.setdefault(str(scenario), trio.current_time())
@@ -132,7 +135,8 @@ class World:
             histories=[[*map(scenario, each)] for each in histories],
             order=7,
         )
-        made = self.search = Search(system, schedule, [*map(scenario, detailed)], on_verdict)
+        self.runner = ScenarioRunner(system, self.driver, [*map(scenario, detailed)])
+        made = self.search = Search(system, schedule, self.runner, on_verdict)
         with trio.move_on_after(self.interrupted_at_s):
             await made.run()
         assert told == made.verdicts.keys()

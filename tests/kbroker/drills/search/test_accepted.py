@@ -18,7 +18,6 @@ from kbroker.drills.report_types import Accepted, DrillReport
 from kbroker.drills.reports.text import brief, details
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.run.services.description import System
-from kbroker.drills.search import scenario_runner
 from tests.kbroker.drills.samples import STALLED, checked, observed, options, scenario
 
 from .searches import World
@@ -41,7 +40,7 @@ SCENARIOS = [
 
 
 @pytest.fixture
-def run(monkeypatch):
+def run():
     async def run(names, end_of, essential=(), **asked):
         """Drill a service. `end_of` gets a start's scenarios, and returns None if all is well."""
 
@@ -50,8 +49,8 @@ def run(monkeypatch):
             world.loses = lambda _: end is not None
             return await world.run_round(live, scenario, **end or {})
 
-        world = run.world = World(monkeypatch)
-        monkeypatch.setattr(scenario_runner, "run_round", run_round)
+        world = run.world = World()
+        world.driver.run_round = run_round
         await world.run(names, budget_s=10_000, essential=essential, **asked)
         given, verdicts = options(**asked), world.search.verdicts
         baseline = baseline_result(given, None, Verdict(observed()))

@@ -1,13 +1,13 @@
 """What a suspicion costs and shows, in a search with scripted rounds."""
 
 import math
+from dataclasses import replace
 
 import pytest
 import trio
 
 from kbroker.drills.events.observations import Violation
 from kbroker.drills.report_types import Diagnosis
-from kbroker.drills.search import scenario_runner
 from tests.kbroker.drills.samples import checked
 
 from .searches import RESETS, World, failed
@@ -17,12 +17,12 @@ KILL = "commit+sigkill"
 
 
 @pytest.fixture
-def world(monkeypatch):
-    return World(monkeypatch)
+def world():
+    return World()
 
 
 @pytest.fixture
-def hang(world, monkeypatch):
+def hang(world):
     """Return a function that makes the rounds of FIRST hang in turn: one for each 1."""
 
     def hang(turns):
@@ -32,7 +32,7 @@ def hang(world, monkeypatch):
             return await world.run_round(live, scenario, findings=[checked("stuck")] * hangs)
 
         left = iter(turns)
-        monkeypatch.setattr(scenario_runner, "run_round", run_round)
+        world.driver.run_round = run_round
 
     return hang
 
@@ -65,13 +65,13 @@ async def test_a_rerun_that_outlasts_the_limit_still_confirms_its_failure(autoju
 
 @pytest.mark.parametrize(("round_s", "last", "repeats"), [(10, 19, 3), (100, 0, 1)])
 async def test_a_stall_that_runs_out_of_time_is_a_warning_that_says_so(
-    autojump_clock, world, monkeypatch, round_s, last, repeats
+    autojump_clock, world, round_s, last, repeats
 ):
     async def run_round(live, scenario, cut_s=None):
         stalls = str(scenario) == names[-1] and len(world.starts) == 1
         return await world.run_round(live, scenario, findings=[checked("stuck")] * stalls)
 
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    world.driver.run_round = run_round
     world.round_s, names = round_s, RESETS[: last + 1]
     (warning,) = (await world.run(names, essential=names))[names[-1]].findings
     assert warning.level == "warning"
@@ -108,9 +108,9 @@ async def test_a_stall_is_replayed_after_as_many_earlier_rounds_as_fit(autojump_
     assert_blames_history(await world.run(RESETS, essential=RESETS), "stuck")
 
 
-@pytest.mark.parametrize(("rule", "is_cut"), [("stuck", True), ("lost", False)])
+@pytest.mark.parametrize(("rule", "is_cut"), [("stuck", True), ("commit-past-end", False)])
 async def test_a_backlog_that_crawls_in_its_rerun_is_cut_short_only_after_a_stall(
-    autojump_clock, world, monkeypatch, rule, is_cut
+    autojump_clock, world, rule, is_cut
 ):
     async def run_round(live, scenario, cut_s=math.inf):
         if not world.starts[1:]:
@@ -118,14 +118,14 @@ async def test_a_backlog_that_crawls_in_its_rerun_is_cut_short_only_after_a_stal
         await trio.sleep_until(min(cut_s, trio.current_time() + 1000))
         return await world.run_round(live, scenario)
 
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    world.driver.run_round = run_round
     (verdict,) = (await world.run([FIRST])).values()
     assert verdict.findings[0].message.endswith("before the time to confirm it ran out)")
     assert (trio.current_time() < 120) == is_cut
 
 
 async def test_the_rerun_of_a_late_stall_is_cut_only_after_twice_the_time_of_its_round(
-    autojump_clock, world, monkeypatch
+    autojump_clock, world
 ):
     given_s = []
 
@@ -134,7 +134,7 @@ async def test_the_rerun_of_a_late_stall_is_cut_only_after_twice_the_time_of_its
         await trio.sleep(100)
         return await world.run_round(live, scenario, findings=[checked("stuck")], seconds=100)
 
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    world.driver.run_round = run_round
     await world.run([FIRST], budget_s=3000)
     assert given_s[1] >= 190
 
@@ -170,61 +170,17 @@ def only_the_first_time(world, names):
     return lambda name: name in names and sum(each.count(name) for each in world.starts) == 1
 
 
-async def test_a_race_that_passes_its_reruns_is_confirmed_by_a_sighting_in_another_scenario(
-    autojump_clock, world
-):
+async def test_a_race_that_passes_its_reruns_gets_none_in_another_scenario(autojump_clock, world):
     world.loses = only_the_first_time(world, [FIRST, KILL])
-    assert failed(await world.run([FIRST, KILL])) == {KILL: (1, None), FIRST: (0, KILL)}
-    assert world.reported_s[KILL] == 1 + 3 + 1
+    assert failed(await world.run([FIRST, KILL])) == {FIRST: (0, None), KILL: (0, FIRST)}
+    assert world.starts == [*[[FIRST]] * 4, [KILL]]
 
 
-async def test_a_second_sighting_does_not_count_if_its_result_comes_within_the_patience(
-    autojump_clock, world
-):
-    world.loses, world.delay_s = only_the_first_time(world, [FIRST, KILL]), 30
-    verdicts = await world.run([FIRST, KILL], patience_s=30)
-    assert (failed(verdicts), verdicts[KILL].findings) == ({}, [])
-
-
-async def test_a_second_sighting_waits_for_a_busy_service_as_long_as_a_rerun(
-    autojump_clock, world, monkeypatch
-):
-    async def conclude(live, rounds):
-        limits.append(live.limits)
-        return rounds
-
-    limits, world.loses = [], only_the_first_time(world, [FIRST, KILL])
-    monkeypatch.setattr(scenario_runner, "conclude", conclude)
-    await world.run([FIRST, KILL])
-    first_sighting, rerun, _, _, second_sighting, *_ = limits
-    assert first_sighting != second_sighting == pytest.approx(rerun)
-
-
-@pytest.mark.parametrize(
-    ("first", "second"),
-    [
-        ({"findings": [checked("stuck", diagnoses=[Diagnosis("slow-batch")])]}, {}),
-        ({"violation": Violation("exited with status 1", [])}, {}),
-        ({"findings": [checked("lost")], "end": "uncommitted"}, {}),
-        ({"findings": [checked("lost")]}, {"findings": [checked("wrong")]}),
-        ({"findings": [checked("lost")]}, {"findings": [checked("lost"), checked("wrong")]}),
-    ],
-)
-async def test_a_second_sighting_does_not_count_after_a_short_wait_or_with_another_harm(
-    autojump_clock, world, monkeypatch, first, second
-):
-    async def run_round(live, scenario, cut_s=None):
-        return await world.run_round(live, scenario, **fields.pop(str(scenario), {}))
-
-    fields = {FIRST: first, KILL: first | second}
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
-    verdicts = await world.run([FIRST, KILL], invariant="check")
+async def test_a_stall_in_two_scenarios_does_not_count_unless_a_rerun_has_it(autojump_clock, world):
+    stalls = only_the_first_time(world, [FIRST, KILL])
+    world.findings = lambda name: [checked("stuck", diagnoses=[Diagnosis("slow")])] * stalls(name)
+    verdicts = await world.run([FIRST, KILL])
     assert (failed(verdicts), all(each.suspected for each in verdicts.values())) == ({}, True)
-
-
-async def test_a_second_sighting_beside_another_job_does_not_count(autojump_clock, world):
-    world.loses = only_the_first_time(world, [FIRST, RESETS[9]])
-    assert failed(await world.run(RESETS, jobs=2)) == {}
 
 
 @pytest.mark.parametrize(
@@ -239,7 +195,9 @@ async def test_an_interrupted_confirmation_says_what_its_reruns_have_shown(
     autojump_clock, world, turns, remark
 ):
     left, world.interrupted_at_s = iter(turns), len(turns) + turns.count("1") + 0.5
-    world.loses = lambda name: name == KILL and next(left) == "1"
+    world.findings = lambda name: (
+        [checked("commit-past-end")] * (name == KILL and next(left) == "1")
+    )
     (finding,) = (await world.run([FIRST, KILL]))[KILL].findings
     assert finding.level == "warning"
     assert finding.message.endswith(f"({remark} before the run was interrupted)")
@@ -255,7 +213,7 @@ async def test_a_confirmed_failure_stays_an_error_if_the_run_is_interrupted_afte
 
 
 async def test_an_invariant_that_holds_within_the_patience_teaches_the_search_to_wait(
-    autojump_clock, world, monkeypatch
+    autojump_clock, world
 ):
     async def run_round(live, scenario, cut_s=None):
         is_in_time = live.limits.late_s >= 40
@@ -264,13 +222,22 @@ async def test_an_invariant_that_holds_within_the_patience_teaches_the_search_to
         violation = None if is_in_time else Violation("exited with status 1", [])
         return await world.run_round(live, scenario, violation=violation)
 
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    async def wait_out(live, rounds, limits):
+        live.longest_wait_s = 40
+        return [*rounds[:-1], replace(rounds[-1], violation=None)]
+
+    world.driver.run_round, world.driver.wait_out = run_round, wait_out
     verdicts = await world.run(RESETS[:10], budget_s=3000, patience_s=120, invariant="check")
     assert [each.findings for each in verdicts.values()] == [[]] * 10
+    assert world.starts == [RESETS[:1], RESETS[1:10]]
 
 
 async def test_a_slow_service_that_uses_up_the_time_is_cleared_with_a_remark(autojump_clock, world):
-    world.round_s, world.loses, world.delay_s = 100, lambda _: True, 9
+    async def run_round(live, scenario, cut_s=None):
+        live.longest_wait_s = 30 * (is_rerun := bool(world.starts[1:]))
+        return await world.run_round(live, scenario, findings=[checked("stuck")] * (not is_rerun))
+
+    world.round_s, world.driver.run_round = 100, run_round
     (verdict,) = (await world.run([FIRST])).values()
     assert (verdict.findings, len(world.starts)) == ([], 2)
     assert "before the time to confirm it ran out" in verdict.observed.transcript.unchecked[-1]
@@ -305,7 +272,7 @@ async def test_another_bug_is_announced_while_the_first_is_being_reduced(autojum
 
 
 async def test_a_suspicion_is_not_taken_back_by_an_interruption(autojump_clock, world):
-    told, world.loses = [], lambda _: True
+    told, world.findings = [], lambda _: [checked("stuck")]
     with trio.move_on_after(1.5):
         await world.run([FIRST], on_suspicion=told.append)
     assert suspected(told)[1:] == [
@@ -314,9 +281,9 @@ async def test_a_suspicion_is_not_taken_back_by_an_interruption(autojump_clock, 
 
 
 async def test_a_false_alarm_is_taken_back(autojump_clock, world):
-    told, world.loses = [], lambda _: len(world.starts) == 1
+    told, world.findings = [], lambda _: [checked("stuck")] * (len(world.starts) == 1)
     await world.run([FIRST], on_suspicion=told.append)
     assert suspected(told) == [
-        f"Suspected in {FIRST}: records are lost. Confirming it.",
+        f"Suspected in {FIRST}: the work gets stuck. Confirming it.",
         f"Suspected in {FIRST}, but not confirmed.",
     ]

@@ -1,10 +1,12 @@
 import math
+from dataclasses import replace
 
 import pytest
 
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.search.allowance import Allowance
 from kbroker.drills.search.reproducing import Reproduction, Rerun
+from kbroker.drills.seen_harm import harms_in
 from tests.kbroker.drills.samples import checked, observed
 
 NAME = "db.1+reset"
@@ -24,6 +26,7 @@ async def confirmed(turns, slow_s=None, rule="lost"):
         return Rerun(Verdict(round_, [checked(rule)] * (turn == "1")), slow_s)
 
     suspect = Verdict(observed(NAME), [checked(rule)])
+    suspect = replace(suspect, harms=harms_in(suspect.observed, suspect.findings))
     reruns = Reproduction(suspect, rerun, Allowance(math.inf, lambda *_: 1))
     if await reruns.confirm(suspect):
         await reruns.count_failures()
@@ -50,14 +53,14 @@ async def test_a_rerun_whose_fault_did_not_happen_does_not_count_as_a_pass(turns
     assert (verdict.failures, len(repeats)) == (failures, len(turns))
 
 
-async def test_a_failure_that_never_comes_again_is_a_warning_that_says_so():
-    verdict, *_ = await confirmed("000")
+async def test_a_stall_that_never_comes_again_is_a_warning_that_says_so():
+    verdict, *_ = await confirmed("000", rule="stuck")
     (finding,) = verdict.findings
     assert (finding.level, verdict.failures) == ("warning", 0)
     assert "seen once, and not in 3 reruns" in finding.message
 
 
-@pytest.mark.parametrize("rule", ["lost", "stuck", "uncommitted"])
+@pytest.mark.parametrize("rule", ["stuck", "uncommitted"])
 async def test_a_service_that_is_only_slow_passes(rule):
     verdict, slow_s, _ = await confirmed("000", slow_s=20, rule=rule)
     assert (verdict.findings, slow_s) == ([], 20)

@@ -7,10 +7,8 @@ from tests.kbroker.drills.samples import options, profile, scenario
 from .searches import World
 
 
-async def test_a_rerun_that_ends_before_its_last_scenario_has_no_findings(
-    autojump_clock, monkeypatch
-):
-    world = World(monkeypatch)
+async def test_a_rerun_that_ends_before_its_last_scenario_has_no_findings(autojump_clock):
+    world = World()
     world.loses = lambda name: name == "db.1+reset"
     system = System(
         options=options(),
@@ -20,7 +18,7 @@ async def test_a_rerun_that_ends_before_its_last_scenario_has_no_findings(
         can_share_start=False,
     )
     scenario_runner, first, last = (
-        ScenarioRunner(system, []),
+        ScenarioRunner(system, world.driver),
         scenario("db.1+reset"),
         scenario("db.2+reset"),
     )

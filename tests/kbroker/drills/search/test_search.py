@@ -28,8 +28,8 @@ def error_of(name):
 
 
 @pytest.fixture
-def world(monkeypatch):
-    return World(monkeypatch)
+def world():
+    return World()
 
 
 async def test_no_round_follows_a_fault_that_leaves_lasting_state(autojump_clock, world):
@@ -53,18 +53,18 @@ async def test_jobs_that_disturb_each_other_neither_cause_a_failure_nor_hide_one
 
 
 async def test_a_slow_service_that_is_too_slow_only_beside_other_jobs_does_not_fail(
-    autojump_clock, world, monkeypatch
+    autojump_clock, world
 ):
     async def conclude(live, rounds):
         return rounds if world.open_count > 1 else await world.conclude(live, rounds)
 
-    monkeypatch.setattr(scenario_runner, "conclude", conclude)
+    world.driver.conclude = conclude
     world.loses, world.delay_s = lambda name: name == RESETS[0], 10
     assert failed(await world.run(RESETS, jobs=2)) == {}
 
 
 async def test_a_round_that_turns_out_slow_does_not_keep_all_jobs_waiting_for_a_confirmation(
-    autojump_clock, world, monkeypatch
+    autojump_clock, world
 ):
     async def run_round(live, scenario, cut_s=None):
         began_s.append(trio.current_time())
@@ -73,7 +73,7 @@ async def test_a_round_that_turns_out_slow_does_not_keep_all_jobs_waiting_for_a_
         return await world.run_round(live, scenario)
 
     began_s = []
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    world.driver.run_round = run_round
     world.loses = lambda name: name == RESETS[4]
     verdicts = await world.run(RESETS, jobs=3)
     assert (set(verdicts), failed(verdicts)) == (set(RESETS), {RESETS[4]: (3, None)})
@@ -81,7 +81,7 @@ async def test_a_round_that_turns_out_slow_does_not_keep_all_jobs_waiting_for_a_
 
 
 async def test_a_start_that_is_cancelled_for_another_job_still_reports_its_loss(
-    autojump_clock, world, monkeypatch
+    autojump_clock, world
 ):
     async def conclude(live, rounds):
         if RESETS[1] in live.names and not slow:
@@ -90,7 +90,7 @@ async def test_a_start_that_is_cancelled_for_another_job_still_reports_its_loss(
         return rounds
 
     slow = []
-    monkeypatch.setattr(scenario_runner, "conclude", conclude)
+    world.driver.conclude = conclude
     world.loses = lambda name: name in (RESETS[1], "cache.1+reset")
     verdicts = await world.run([RESETS[1], "cache.1+reset"], jobs=2, budget_s=5)
     assert verdicts[RESETS[1]].has_loss
@@ -104,7 +104,7 @@ async def test_only_one_of_several_jobs_starts_a_cluster(autojump_clock, world):
 
 
 async def test_an_essential_scenario_that_was_missed_beside_other_jobs_is_retried_alone(
-    autojump_clock, world, monkeypatch
+    autojump_clock, world
 ):
     async def run_round(live, scenario, cut_s=None):
         found = await world.run_round(live, scenario)
@@ -113,7 +113,7 @@ async def test_an_essential_scenario_that_was_missed_beside_other_jobs_is_retrie
             replace(found, unreached="too late", end="stuck", is_void=True) if is_missed else found
         )
 
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    world.driver.run_round = run_round
     verdicts = await world.run(RESETS, essential=RESETS, jobs=3)
     assert (len(verdicts), verdicts[RESETS[0]].observed.unreached) == (len(RESETS), None)
 
@@ -179,10 +179,10 @@ async def test_two_faults_are_tried_last_if_one_of_them_has_failed_alone(autojum
     assert world.starts[4] == ["db.2+reset+sigkill", "db.1+reset+sigkill"]
 
 
-async def test_a_loss_that_does_not_come_again_is_only_a_warning(autojump_clock, world):
-    world.loses = lambda _: len(world.starts) == 1
+async def test_a_stall_that_does_not_come_again_is_only_a_warning(autojump_clock, world):
+    world.findings = lambda _: [checked("stuck")] * (len(world.starts) == 1)
     (verdict,) = (await world.run(RESETS[:1])).values()
-    assert [(each.rule, each.level) for each in verdict.findings] == [("lost", "warning")]
+    assert [(each.rule, each.level) for each in verdict.findings] == [("stuck", "warning")]
 
 
 async def test_an_excused_result_that_comes_after_its_round_leaves_no_warning(
@@ -194,13 +194,11 @@ async def test_an_excused_result_that_comes_after_its_round_leaves_no_warning(
     assert [each.findings for each in verdicts.values()] == [[], []]
 
 
-async def test_a_slow_service_is_cleared_and_then_gets_the_time_that_it_needs(
-    autojump_clock, world
-):
+async def test_late_results_need_no_rerun_and_then_end_no_start_early(autojump_clock, world):
     world.loses, world.delay_s = lambda _: True, 9
     verdicts = await world.run(RESETS[:5])
     assert [each.findings for each in verdicts.values()] == [[]] * 5
-    assert world.starts == [*[RESETS[:1]] * 4, RESETS[1:5]]
+    assert world.starts == [RESETS[:1], RESETS[1:5]]
 
 
 async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autojump_clock, world):
@@ -213,9 +211,9 @@ async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autoju
 # An invariant allows the result, so that no repeats follow, but it may still hide a repeat.
 @pytest.mark.parametrize(("has_invariant", "after_starts"), [(False, [1, 2, 3]), (True, [1])])
 async def test_a_wrong_result_in_any_round_is_checked_by_another_baseline_round(
-    autojump_clock, world, monkeypatch, has_invariant, after_starts
+    autojump_clock, world, has_invariant, after_starts
 ):
-    async def learn_varying_fields(service):
+    async def learn_varying_fields(system, may_be_chance):
         baseline_rounds.append(len(world.starts))
 
     async def run_round(live, scenario, cut_s=None):
@@ -226,8 +224,8 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_baseline_round(
         return observed
 
     baseline_rounds, world.loses = [], lambda name: name == RESETS[1]
-    monkeypatch.setattr(scenario_runner, "learn_varying_fields", learn_varying_fields)
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    world.driver.learn_varying_fields = learn_varying_fields
+    world.driver.run_round = run_round
     world.books.expected_results.may_differ = has_invariant
     await world.run(RESETS[:2])
     assert baseline_rounds == after_starts
@@ -240,13 +238,13 @@ async def test_the_time_of_another_baseline_round_does_not_count_as_a_wait_for_r
         times_s.append(start.observed_s)
         return judge_start(options, reference, start)
 
-    async def learn_varying_fields(service):
+    async def learn_varying_fields(system, may_be_chance):
         baseline_rounds_s.append(trio.current_time())
         await trio.sleep(1)
 
     times_s, baseline_rounds_s = [], []
     monkeypatch.setattr(scenario_runner, "judge_start", judge)
-    monkeypatch.setattr(scenario_runner, "learn_varying_fields", learn_varying_fields)
+    world.driver.learn_varying_fields = learn_varying_fields
     monkeypatch.setattr(scenario_runner.Rounds, "has_wrong_results", lambda _: True)
     await world.run(RESETS[:1])
     assert max(times_s) <= baseline_rounds_s[0]
@@ -254,7 +252,7 @@ async def test_the_time_of_another_baseline_round_does_not_count_as_a_wait_for_r
 
 @pytest.mark.parametrize(("failures", "is_reached"), [(1, True), (9, False)])
 async def test_a_scenario_is_tried_once_more_if_its_round_has_shown_nothing(
-    autojump_clock, world, monkeypatch, failures, is_reached
+    autojump_clock, world, failures, is_reached
 ):
     async def run_round(live, scenario, cut_s=None):
         observed = await world.run_round(live, scenario)
@@ -265,7 +263,7 @@ async def test_a_scenario_is_tried_once_more_if_its_round_has_shown_nothing(
             else observed
         )
 
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    world.driver.run_round = run_round
     (verdict,) = (await world.run(RESETS[:1])).values()
     assert (verdict.observed.unreached is None, len(world.starts)) == (is_reached, 2)
     assert verdict.observed.hit.output == ("" if is_reached else "printed")
@@ -311,12 +309,12 @@ async def test_a_loss_that_an_earlier_round_has_caused_is_blamed_on_that_round(
     )
 
 
-async def test_a_loss_that_does_not_recur_after_the_same_rounds_is_only_a_warning(
+async def test_a_loss_that_does_not_recur_after_the_same_rounds_fails_its_own_scenario(
     autojump_clock, world
 ):
     world.loses = lambda name: len(world.starts) == 1 and name == RESETS[2]
     verdicts = await world.run(RESETS[:3])
-    assert [each.level for each in verdicts[RESETS[2]].findings] == ["warning"]
+    assert [each.level for each in verdicts[RESETS[2]].findings] == ["error"]
     assert world.starts[4:] == [RESETS[1:3], RESETS[:3]]
 
 
@@ -337,14 +335,14 @@ async def test_a_history_that_does_not_always_fail_is_blamed_only_if_its_last_sc
 
 
 async def test_a_scenarios_time_includes_its_last_wait_and_reruns_and_slow_work_is_announced(
-    autojump_clock, world, monkeypatch
+    autojump_clock, world
 ):
     async def conclude(live, rounds):
         await trio.sleep(39)
         return rounds
 
     told, world.loses = [], lambda name: name == RESETS[1]
-    monkeypatch.setattr(scenario_runner, "conclude", conclude)
+    world.driver.conclude = conclude
     verdicts = await world.run(RESETS[:2], on_long_work=told.append)
     assert [each.observed.transcript.seconds for each in verdicts.values()] == [1, 3 * 40]
     assert [each for each in told if each.startswith("Still")][:3] == [
@@ -414,7 +412,7 @@ async def test_a_further_bug_with_a_known_harm_gets_reruns_only_while_the_budget
     world.round_s, world.findings = 30, lambda name: [checked("lost", diagnoses=[Diagnosis(name)])]
     verdict = (await world.run(RESETS[:2], budget_s=budget_s, essential=RESETS[:1]))[RESETS[1]]
     assert (verdict.failures, trio.current_time()) == (reruns, (5 + reruns) * 30)
-    assert ("not rerun" in verdict.findings[0].message) == (not reruns)
+    assert [each.rule for each in verdict.errors] == ["lost"]
 
 
 async def test_a_new_kind_of_harm_is_confirmed_after_the_budget(autojump_clock, world):
@@ -485,38 +483,36 @@ async def test_the_first_failure_of_the_search_is_confirmed_after_the_budget(aut
     assert failed(await world.run(RESETS, budget_s=2)) == {RESETS[1]: (3, None)}
 
 
-async def test_an_essential_fault_that_failed_to_happen_is_tried_twice_more(
-    autojump_clock, world, monkeypatch
-):
+async def test_an_essential_fault_that_failed_to_happen_is_tried_twice_more(autojump_clock, world):
     async def run_round(live, scenario, cut_s=None):
         return replace(await world.run_round(live, scenario), unreached="no call came")
 
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    world.driver.run_round = run_round
     await world.run(RESETS[:2], essential=RESETS[:1])
     assert world.starts == [*[RESETS[:1]] * 3, RESETS[1:2]]
 
 
 async def test_an_essential_fault_that_was_missed_in_a_false_alarm_is_tried_again(
-    autojump_clock, world, monkeypatch
+    autojump_clock, world
 ):
     async def run_round(live, scenario, cut_s=None):
         reason = "too slow" if len(world.starts) == 1 else None
         return replace(await world.run_round(live, scenario), unreached=reason)
 
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
-    world.loses = lambda _: len(world.starts) == 1
+    world.driver.run_round = run_round
+    world.findings = lambda _: [checked("stuck")] * (len(world.starts) == 1)
     await world.run(RESETS[:1], essential=RESETS[:1])
     assert world.search.verdicts.reached == {scenario(RESETS[0])}
 
 
 async def test_the_last_try_of_an_essential_fault_waits_as_long_as_the_user_allows(
-    autojump_clock, world, monkeypatch
+    autojump_clock, world
 ):
     async def run_round(live, scenario, cut_s=None):
         reason = "too slow" if live.limits.stuck_s < 60 else None
         return replace(await world.run_round(live, scenario), unreached=reason)
 
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    world.driver.run_round = run_round
     (verdict,) = (await world.run(RESETS[:1], essential=RESETS[:1])).values()
     assert verdict.observed.unreached is None
 
@@ -537,27 +533,27 @@ async def test_a_kept_history_is_run_on_one_start_whatever_the_budget(autojump_c
     ],
 )
 async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_faults(
-    autojump_clock, world, monkeypatch, can_share_start, missed, reason
+    autojump_clock, world, can_share_start, missed, reason
 ):
     async def run_round(live, scenario, cut_s=None):
         is_missed = str(scenario) == missed and len(world.starts) == 1
         found = await world.run_round(live, scenario)
         return replace(found, unreached="no call came") if is_missed else found
 
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    world.driver.run_round = run_round
     names = RESETS[:2]
     await world.run(names, can_share_start=can_share_start, essential=names, histories=[names])
     assert world.search.missed_histories.get(tuple(map(scenario, names))) == reason
 
 
 async def test_a_kept_history_stays_whole_although_its_first_scenario_was_missed_before(
-    autojump_clock, world, monkeypatch
+    autojump_clock, world
 ):
     async def run_round(live, scenario, cut_s=None):
         found = await world.run_round(live, scenario)
         return replace(found, unreached="too late") if live.names == RESETS[:1] else found
 
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    world.driver.run_round = run_round
     histories = [[RESETS[0], each] for each in RESETS[1:4]]
     await world.run(RESETS[:4], essential=RESETS[:4], histories=histories, jobs=2)
     assert histories[2] in world.starts
@@ -570,13 +566,13 @@ async def test_a_kept_history_may_have_the_same_scenario_twice(autojump_clock, w
     assert failed(verdicts) == {RESETS[0]: (3, None)}
 
 
-async def test_an_interrupted_search_keeps_its_verdicts_and_warns_of_an_unconfirmed_failure(
+async def test_an_interrupted_search_keeps_its_verdicts_and_a_loss_that_it_has_not_rerun(
     autojump_clock, world
 ):
     world.loses, world.interrupted_at_s = lambda name: name == RESETS[2], 3.5
     verdicts = await world.run(RESETS)
     levels = [[finding.level for finding in each.findings] for each in verdicts.values()]
-    assert (list(verdicts), levels) == (RESETS[:3], [[], [], ["warning"]])
+    assert (list(verdicts), levels) == (RESETS[:3], [[], [], ["error"]])
 
 
 @pytest.mark.parametrize("has_new_error", [False, True])

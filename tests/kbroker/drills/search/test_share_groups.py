@@ -72,13 +72,13 @@ class Followed:
         await self.watch.look_at_brokers()
         return self.reading.groups.committed["g", FIRST]
 
-    async def findings(self):
-        """Judge the round as if only the first record had a result."""
+    async def findings(self, name="work.30+sigkill", results=None):
+        """Judge the round as if it had these results, or else only that of the first record."""
         await self.watch.look_at_brokers()
         differences = expected_results_of(records(1, 2, 3)).differences_in(
-            self.page, records(1) + self.page.outputs
+            self.page, (results or records(1)) + self.page.outputs
         )
-        found = verdict_on(options(), observed(), differences, SHARED).findings
+        found = verdict_on(options(), observed(name), differences, SHARED).findings
         return [(each.rule, each.level, each.message.partition(":")[0]) for each in found]
 
 
@@ -123,7 +123,7 @@ async def test_a_group_starts_at_the_earliest_offset_unless_it_has_its_own_setti
         assert found[RESET] == chosen.get(RESET, "earliest")
 
 
-async def test_records_that_reach_the_delivery_limit_are_only_a_warning():
+async def test_records_that_reach_the_delivery_limit_without_a_result_are_lost():
     async with followed({"share.delivery.count.limit": "2"}) as seen:
         assert await seen.perform("expire.locks", group="g") == {"count": 3}
         late = await in_thread(seen.member.acknowledge, {0: ACCEPT})
@@ -131,7 +131,9 @@ async def test_records_that_reach_the_delivery_limit_are_only_a_warning():
         assert {each.count for each in await in_thread(seen.member.take, 3)} == {2}
         await in_thread(seen.member.acknowledge, {0: ACCEPT, 1: RELEASE, 2: RELEASE})
         message = "2 records reached the delivery limit of the share group"
-        assert await seen.findings() == [("lost", "warning", message)]
+        assert await seen.findings() == [("lost", "error", message)]
+        assert await seen.findings("db+poison-record") == [("lost", "warning", message)]
+        assert await seen.findings(results=records(1, 2, 3)) == [("lost", "warning", message)]
 
 
 @pytest.mark.parametrize(("name", "level"), [("db+down", "error"), ("db+poison-record", "warning")])
@@ -139,7 +141,7 @@ async def test_a_rejected_record_is_lost_unless_the_fault_is_its_own(name, level
     async with followed() as seen:
         seen.faults = scenario(name).faults
         await in_thread(seen.member.acknowledge, {0: ACCEPT, 1: REJECT, 2: REJECT})
-        assert [each[:2] for each in await seen.findings()] == [("lost", level)]
+        assert [each[:2] for each in await seen.findings(name)] == [("lost", level)]
 
 
 async def test_a_rejected_record_that_the_broker_copies_to_a_queue_is_set_aside():
@@ -292,3 +294,9 @@ def test_a_service_that_rejects_a_record_after_a_failed_write_fails(folder):
     lost = results["write+rejection"].findings[0]
     assert (lost.rule, lost.level) == ("lost", "error")
     assert "rejects a record, so Kafka never" in lost.cause
+
+
+@pytest.mark.full
+def test_a_service_that_uses_up_its_deliveries_in_an_outage_fails(folder):
+    report, _ = drilled("release", only=["write+rejection"], patience=4)
+    assert [each.example.findings[0].id for each in report.bugs] == ["deliveries-used-up"]

@@ -3,7 +3,6 @@
 import pytest
 import trio
 
-from kbroker.drills.search import scenario_runner
 from kbroker.drills.search.suspicions import REDUCTION_S
 from tests.kbroker.drills.samples import checked, scenario
 
@@ -14,8 +13,8 @@ LONGEST, LONG, MINUTE = (f"write+down:lasts={each}s" for each in (288, 125, 62))
 
 
 @pytest.fixture
-def world(monkeypatch):
-    return World(monkeypatch)
+def world():
+    return World()
 
 
 def loses_from(lasts_s):
@@ -199,13 +198,13 @@ async def test_an_accepted_scenario_covers_larger_sizes_and_added_loads_but_not_
 
 
 async def test_only_a_non_essential_backlog_has_a_time_limit_and_a_large_one_forces_a_restart(
-    autojump_clock, world, monkeypatch
+    autojump_clock, world
 ):
     async def run_round(live, tried, cut_s=None):
         cuts.append(cut_s - trio.current_time())
         return await world.run_round(live, tried)
 
     cuts, names = [], ["idle+backlog:copies=3", "idle+backlog:copies=30000", "idle+backlog"]
-    monkeypatch.setattr(scenario_runner, "run_round", run_round)
+    world.driver.run_round = run_round
     await world.run(names, essential=names[:1])
     assert (cuts, world.starts) == ([float("inf"), 60, 299], [[each] for each in names])

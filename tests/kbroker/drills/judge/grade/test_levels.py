@@ -18,10 +18,10 @@ A result is missing after a fault that allows a stop and may cost some other rec
     lost MAY_STOP MAY_DROP -> error
 The missing result is that of the very record which the fault has destroyed.
     lost HIT_BY_FAULT -> excused
-The service has rejected a record of its share group.
-    lost GIVEN_UP -> warning
-A rejected record is a plain warning, although the fault has hit it.
-    lost GIVEN_UP HIT_BY_FAULT -> warning
+The service has rejected a record of its share group that fails each time.
+    lost MAY_GIVE_UP -> warning
+Such a record is a plain warning, although the fault has hit it.
+    lost MAY_GIVE_UP HIT_BY_FAULT -> warning
 The service has written a record to a topic for dead letters.
     set-aside -> note
 A total has changed after a crash.
@@ -210,16 +210,8 @@ The team has accepted an error of the checker.
     commit-past-end ACCEPTED -> note
 An accepted loss is a note, although it needs no fault.
     lost ACCEPTED NEEDS_NO_FAULT -> note
-A loss has not come again on a fresh service.
-    lost NOT_CONFIRMED -> warning
-An unconfirmed loss is a plain warning, although it was only excused before.
-    lost NOT_CONFIRMED HIT_BY_FAULT -> warning
-Any unconfirmed finding is a warning, although its rule alone would make it a note.
-    set-aside NOT_CONFIRMED -> warning
 A duplicate has also come in rounds without any fault.
     duplicated NEEDS_NO_FAULT -> error
-A loss without any fault is an error, although it has not come again in its own scenario.
-    lost NEEDS_NO_FAULT NOT_CONFIRMED -> error
 """
 
 
@@ -253,7 +245,7 @@ def test_each_situation_gets_its_level(rule, facts, level):
 
 def test_a_fact_that_is_learnt_later_changes_only_the_level_of_a_finding():
     lost = checked("lost")
-    assert regraded(lost, Fact.NOT_CONFIRMED) == replace(lost, level="warning")
+    assert regraded(lost, Fact.ACCEPTED) == replace(lost, level="note")
 
 
 def test_a_warning_that_the_baseline_run_had_too_is_not_new_unless_it_is_a_loss():

@@ -4,8 +4,8 @@ import pytest
 import trio
 
 from kbroker.drills.judge.compare.ledger import Ledger
-from kbroker.drills.plan.waiting import limits_of
-from kbroker.drills.run.rounds import round_runner
+from kbroker.drills.plan.waiting import Limits, limits_of
+from kbroker.drills.run.rounds import invariant, round_runner
 from kbroker.drills.run.services import leftovers
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted, judged
 from tests.kbroker.drills.samples import scenario
@@ -88,16 +88,16 @@ async def test_a_result_that_comes_after_a_lease_is_awaited_only_with_a_given_pa
 
 
 @pytest.mark.parametrize(
-    ("comes", "is_waited_out", "found"),
+    ("comes", "found"),
     [
-        (lambda system: False, True, [("lost", 1)]),
-        (lambda system: trio.current_time() > 55, True, []),
-        (lambda system: len(system.orders) > ORDERS, True, []),  # with the next batch
-        (lambda system: setattr(system, "works", bool), False, [("lost", 1)]),  # it stands still
+        (lambda system: False, [("lost", 1)]),
+        (lambda system: trio.current_time() > 55, []),
+        (lambda system: len(system.orders) > ORDERS, []),  # with the next batch
+        (lambda system: setattr(system, "works", bool), [("lost", 1)]),  # it stands still
     ],
 )
-async def test_a_missing_result_is_waited_out_only_while_the_service_has_no_input_left(
-    autojump_clock, comes, is_waited_out, found
+async def test_a_missing_result_is_lost_unless_it_comes_within_the_patience(
+    autojump_clock, comes, found
 ):
     def release():
         if held and comes(system):
@@ -114,7 +114,7 @@ async def test_a_missing_result_is_waited_out_only_while_the_service_has_no_inpu
     rounds = await round_runner.conclude(live, rounds)
     assert len(system.orders) == ORDERS
     system.on_look = release
-    assert await round_runner.wait_out(live, rounds, 60) == is_waited_out
+    rounds = await round_runner.wait_out(live, rounds, Limits(60, 60, 60))
     (observed,) = await round_runner.stop_services(live, rounds)
     assert [(each.rule, each.count) for each in judged(live, observed).findings] == found
     assert trio.current_time() >= 60 or not found
@@ -139,3 +139,19 @@ async def test_the_final_sigterm_does_not_count_as_the_last_rounds_fault(autojum
     observed = await round_runner.run_round(system.live, scenario("idle+sigterm"))
     supervisor.begin_stop = stop
     assert await last_verdict(system.live, observed) == ("no SIGTERM was sent", [])
+
+
+@pytest.mark.parametrize(("failing_s", "rules"), [(30, []), (1000, ["wrong"])])
+async def test_a_failed_invariant_counts_unless_it_holds_within_the_patience(
+    autojump_clock, monkeypatch, failing_s, rules
+):
+    async def run_shell(*_):
+        return b"", "exited with status 1" if trio.current_time() < failing_s else None, 1
+
+    monkeypatch.setattr(invariant, "run_shell", run_shell)
+    live = Scripted().live
+    live.invariant, live.limits = ("check", {}), Limits(4, 10, 4)
+    rounds = [await round_runner.run_round(live, scenario("idle+sigkill"))]
+    assert rounds[0].violation is not None
+    (observed,) = await round_runner.wait_out(live, rounds, Limits(60, 60, 60))
+    assert [each.rule for each in judged(live, observed).findings] == rules
