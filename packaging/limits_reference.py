@@ -235,9 +235,9 @@ def _drills() -> dict[str, str]:
             "times as high."
         ),
         "the wait for a missing result": (
-            f"{_time(waiting.LOST_S)} plus the service's start time while kbroker confirms a "
-            "failure, or `--patience` while the service has input left. If results can come late, "
-            "as from an outbox, give a `--patience`: it then replaces this limit."
+            "`--patience` at a new loss, or while the service has input left. Otherwise "
+            f"{_time(waiting.LOST_S)} plus the service's start time, as in a rerun. If results can "
+            "come late, as from an outbox, give a `--patience`: it then replaces this limit."
         ),
         "the wait in a drill whose service may rightly stop": (
             f"{_time(waiting.WARNED_STUCK_S)}. Raise `--patience` if the service retries for "

@@ -251,9 +251,9 @@ def _tally(report: DrillReport) -> str:
     tally = f"{counts['ok'] - warned - accepted} ok, "
     tally += f"{warned} with a warning, " if warned else ""
     tally += f"{accepted} accepted, " if accepted else ""
-    tally += f"{counts['inconclusive']} inconclusive, " if counts["inconclusive"] else ""
     untried = sum(each.is_untried for each in report.drills)
     tally += f"{counts['failed']} failed, {counts['not reached'] - untried} not reached"
+    tally += f", {counts['inconclusive']} inconclusive" if counts["inconclusive"] else ""
     tally += f", {untried} untried" if untried else ""
     if any(each.name == BASELINE.name and each.result == "failed" for each in report.drills):
         if counts:

@@ -105,10 +105,11 @@ def test_a_duplicate_with_other_values_does_not_count_as_held_under_at_least_onc
     )
 
 
-def test_the_summary_names_the_share_group_for_records_that_reached_its_delivery_limit():
-    details = unwrapped(text.details(replay(load("share-group-releases")).report()))
-    (sentence,) = re.findall(r"at-least-once was not checked for [^.]+", details)
-    assert "share group" in sentence
+def test_records_that_reached_the_delivery_limit_of_a_share_group_break_at_least_once():
+    report = replay(load("share-group-releases")).report()
+    (bug,), (promise,) = report.bugs, report.promises
+    assert promise.broken == bug.example.findings[0].count
+    assert Exemption.SET_ASIDE not in promise.not_checked
 
 
 def with_another_outcome_for_each_record(recording, place="invoices"):

@@ -125,8 +125,7 @@ VERDICTS = {
     "two-epochs": {"write+split": ["warning stored-twice", DUPLICATES]},
     "feed-early-response": {"write+delayed+sigkill": ["error lost: response-before-work:output"]},
     "share-group-accepts-first": {"commit+sigkill": ["error lost: accept-before-work:output"]},
-    # The broker has given up on the records, as its delivery limit tells it to.
-    "share-group-releases": {"write+rejection": ["warning lost: deliveries-used-up"]},
+    "share-group-releases": {"write+rejection": ["error lost: deliveries-used-up"]},
     "quiet-topic-after-restart": {
         "idle+sigterm": [],
         "idle+sigterm+quiet-topic": ["error stuck: waits-for-quiet-topic-at-start"],
@@ -328,7 +327,6 @@ def test_under_at_least_once_a_duplicate_is_a_note_or_if_avoidable_a_warning(
     [
         ("two-epochs", "write+split", "stored-twice"),
         ("exits-at-bad-record", "idle+tombstone", "stuck"),
-        ("share-group-releases", "write+rejection", "lost"),
     ],
 )
 def test_a_warning_fails_its_drill_only_with_fail_on_warning(name, scenario, rule):

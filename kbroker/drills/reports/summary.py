@@ -118,7 +118,7 @@ def _next_step(report: DrillReport) -> str:
         which = "each bug" if report.bugs[1:] else "the bug"
         return f'Next: fix {which} above, and check the fix with its "Rerun it" command.'
     if report.is_inconclusive and not report.interrupted_by:
-        return wording.doubt_in(report)
+        return f"Next: settle the inconclusive drills. {wording.doubt_in(report)}"
     if _has_passed_baseline_alone(report):
         return "Next: to try the faults, run this again without --only and --skip."
     if report.has_failed or not scenarios_tried(report):

@@ -125,13 +125,12 @@ async def learn_varying_fields(system: System, may_be_chance: Callable[[], bool]
     async with start_system(system) as live:
         first = await BaselineRunner().at_once(live, len(expected_results.expected.outputs))
         can_go_on = system.can_share_start and first.observed.end == "finished"
-        expected_results.learn(first.page)
         while can_go_on and may_be_chance() and trio.current_time() < deadline:
             can_go_on = (await run_round(live, Scenario())).end == "finished"
             for page in live.ledger.last_changed:
                 expected_results.learn(page)
         await live.stop(may_hurry=True)
-    expected_results.learn(first.page)  # some results can be read only after the stop
+    expected_results.learn(first.page)
 
 
 async def _attempt(runner: BaselineRunner, system: System, usage: Usage | None) -> _Attempt:

@@ -77,7 +77,7 @@ def test_a_correct_service_passes_the_essential_faults_and_a_default_search(serv
     skip = FAILED.get(service, [])
     report = drill(services.with_orders(service), order=round_number, skip=skip).report
 
-    failed = [each.name for each in report.drills if each.result == "failed"]
+    failed = [each.name for each in report.drills if each.result in ("failed", "inconclusive")]
     assert [e for e in failed if LOSING.get(service, set()).isdisjoint(re.split("[+:]", e))] == []
     assert report.missing_essentials == []
     named = [each for each in report.drills if each.name in NAMED]

@@ -24,6 +24,8 @@ def check_summary(outcome):
     if status > 128:
         assert lines[0].startswith("INTERRUPTED")
         assert "held" not in states.values()
+    elif status == 75:
+        assert lines[0].startswith("INCONCLUSIVE")
     else:
         assert lines[0].startswith("FAILED" if status else ("PASSED", *WITHOUT_SCENARIOS))
         assert is_failing == (status == 65)
