@@ -149,6 +149,8 @@ class Accountant:
                 if case.subject is Kind.WRONG:
                     for promise, output in self._broken_by_wrong(case, differences.missing):
                         note(promise, [output], state)
+                elif case.subject is Kind.GIVEN_UP and level == "error":
+                    note("at-least-once", differences.given_up, state)
                 elif isinstance(case.subject, Kind) and case.rule in PROMISES:
                     note(PROMISES[case.rule], case.outputs, state)
         return Counter((each.promise, str(state), each.place) for each, state in states.items())

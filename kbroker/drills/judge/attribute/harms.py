@@ -17,9 +17,10 @@ from .exemptions import TRACED_MAX, exemptions_in, hit_by_fault
 from .missing import unfinished_work
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterable, Iterator, Sequence
 
     from kbroker.drills.events.observations import Observations
+    from kbroker.drills.judge.compare.outputs import Output
 
     from .part import Part
 
@@ -131,11 +132,23 @@ def _is_unavoidable(part: Part) -> bool:
 
 def _set_aside(part: Part) -> Iterator[Case]:
     set_aside, observed = part.differences.set_aside, part.observed
+    letters = [each for each in set_aside if each.source not in (ARCHIVED, REJECTED)]
     is_records_fault = observed.awkward or any(e.fails_one_record for e in observed.scenario.faults)
-    lacks_results = any(each.is_missing for each in part.differences.exempt)
-    facts = Fact.of({Fact.MAY_GIVE_UP: is_records_fault or not lacks_results})
     for source in (ARCHIVED, REJECTED):
         if records := [each for each in set_aside if each.source == source]:
-            yield Case(Kind.GIVEN_UP, records, facts)
-    if letters := [each for each in set_aside if each.source not in (ARCHIVED, REJECTED)]:
+            may_give_up = is_records_fault or not _has_vanished(part, records, letters)
+            yield Case(Kind.GIVEN_UP, records, Fact.of({Fact.MAY_GIVE_UP: may_give_up}))
+    if letters:
         yield Case(Kind.SET_ASIDE, letters)
+
+
+def _has_vanished(part: Part, records: Sequence[Output], letters: Sequence[Output]) -> bool:
+    """Return True if any of a share group's `records` has neither its results nor a dead letter."""
+    missing = [each.output for each in part.differences.exempt if each.is_missing]
+    if not letters or (traces := part.traces) is None:
+        return bool(missing)
+    own, lacking, lettered = (
+        {record for each in outputs for record in traces.records_behind(each)}
+        for outputs in (records, missing, letters)
+    )
+    return bool(own & (lacking - lettered))

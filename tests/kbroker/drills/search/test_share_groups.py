@@ -300,3 +300,18 @@ def test_a_service_that_rejects_a_record_after_a_failed_write_fails(folder):
 def test_a_service_that_uses_up_its_deliveries_in_an_outage_fails(folder):
     report, _ = drilled("release", only=["write+rejection"], patience=4)
     assert [each.example.findings[0].id for each in report.bugs] == ["deliveries-used-up"]
+    assert report.promises[0].broken >= report.bugs[0].example.findings[0].count
+
+
+@pytest.mark.full
+def test_a_dead_letter_queue_keeps_the_records_whose_deliveries_are_used_up(folder):
+    kbroker, queue = f"{sys.executable} -m kbroker", "errors.deadletterqueue"
+    setup = f"{kbroker} configs set --group billing {queue}.topic.name=dlq.orders"
+    report, results = drilled(
+        "release",
+        only=["write+rejection"],
+        topics=[f"dlq.orders:1:{queue}.group.enable=true"],
+        setup=f"{setup} {queue}.copy.record.enable=true",
+    )
+    assert not report.has_failed, str(report)
+    assert "set-aside" in [each.rule for each in results["write+rejection"].findings]
