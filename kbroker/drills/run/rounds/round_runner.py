@@ -99,7 +99,8 @@ async def wait_out(
     if not (live.ledger.is_closed or _counting(live)().is_complete):
         if last.end == "finished" and live.ledger.separates_copies and live.feeder.is_idle:
             await _feed_unjudged(live)  # a result may wait in a store for a full batch or window
-        await _wait_for_all(live)
+        # What seemed to be a hang may be a crawl through a backlog, which can go on for hours.
+        await _wait_for_all(live, None if last.end == "finished" else max(live.round.limits))
     if last.violation is not None and await violation_of(live) is None:
         last = replace(last, violation=None)
     live.ledger.end_round(live.round.number)  # with the results that have come late
@@ -395,9 +396,10 @@ async def _wait_for_results(
     return [unfinished(each) if differences[each.number].missing else each for each in rounds]
 
 
-async def _wait_for_all(live: LiveSystem) -> End:
+async def _wait_for_all(live: LiveSystem, timeout_s: float | None = None) -> End:
     """Wait until no result of any scenario is missing, or until the round's limits have passed."""
-    live.progress.begin(_counting(live), live.round.limits.stuck_s, live.system.options.timeout_s)
+    timeout_s = timeout_s or live.system.options.timeout_s
+    live.progress.begin(_counting(live), live.round.limits.stuck_s, timeout_s)
     return await live.progress.decide(partial(last_end, limits=live.round.limits))
 
 

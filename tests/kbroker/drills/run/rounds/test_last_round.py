@@ -155,3 +155,20 @@ async def test_a_failed_invariant_counts_unless_it_holds_within_the_patience(
     assert rounds[0].violation is not None
     (observed,) = await round_runner.wait_out(live, rounds, Limits(60, 60, 60))
     assert [each.rule for each in judged(live, observed).findings] == rules
+
+
+async def test_a_service_that_seemed_to_hang_gets_the_patience_once_however_long_it_crawls(
+    autojump_clock,
+):
+    def crawl():
+        if trio.current_time() > 20 * len(system.orders):
+            system.orders.append(system.orders[0])
+
+    system = Scripted()
+    system.works, live = bool, system.live
+    rounds = [await round_runner.run_round(live, scenario("idle+sigkill"))]
+    assert rounds[0].end == "stuck"
+    began_s, system.works, system.on_look = trio.current_time(), lambda: True, crawl
+    with trio.fail_after(100):
+        await round_runner.wait_out(live, rounds, Limits(60, 60, 60))
+    assert trio.current_time() - began_s >= 60
