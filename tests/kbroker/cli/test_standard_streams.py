@@ -62,6 +62,13 @@ WORDS = {
     "configs subtract": "--topic orders cleanup.policy=compact --validate-only",
     "produce": "orders",
     "consume": "orders --from-beginning --until-end",
+    "schemas list": "",
+    "schemas versions": "counts",
+    "schemas show": "counts",
+    "schemas register": "counts {schema}",
+    "schemas check": "counts {schema}",
+    "schemas level": "counts",
+    "schemas delete": "absent --if-exists",
     "groups list": "",
     "groups describe": "readers",
     "groups reset-offsets": "readers --topic orders --to-latest",
@@ -314,8 +321,14 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]
     (seed := folder / "seed").write_text('{"topic": "t", "value": "v"}\n')
     password = folder / "password"
     password.write_text("secret\n")
+    (schema := folder / "count.avsc").write_text('"int"')
     settings = {"log.dirs": str(log_dir)}
-    with pytest.MonkeyPatch.context() as patch, broker(("orders:3",), settings) as kafka:
+    with (
+        pytest.MonkeyPatch.context() as patch,
+        broker(("orders:3",), settings, registry=True) as kafka,
+    ):
+        patch.setenv("SCHEMA_REGISTRY_URL", kafka.registry_url)
+        kbroker("schemas", "register", "counts", str(schema))
         patch.setenv("KAFKA_BOOTSTRAP_SERVERS", kafka.bootstrap)
         kbroker("produce", "orders", typed="one\ntwo\n")
         yield {
@@ -323,6 +336,7 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]
             "file": str(file),
             "seven": str(seven),
             "seed": str(seed),
+            "schema": str(schema),
             "password": str(password),
         }
 
