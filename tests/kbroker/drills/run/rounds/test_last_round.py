@@ -7,6 +7,7 @@ from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.plan.waiting import Limits, limits_of
 from kbroker.drills.run.rounds import invariant, round_runner
 from kbroker.drills.run.services import leftovers
+from tests.kbroker.drills.readers import FIRST
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted, judged
 from tests.kbroker.drills.samples import scenario
 
@@ -161,14 +162,17 @@ async def test_a_service_that_seemed_to_hang_gets_the_patience_once_however_long
     autojump_clock,
 ):
     def crawl():
-        if trio.current_time() > 20 * len(system.orders):
+        if trio.current_time() > began_s + 5 * len(system.orders):
             system.orders.append(system.orders[0])
+            offsets = live.reading.offsets
+            offsets.ends[FIRST] = offsets.seeded_ends[FIRST] = len(system.orders)
 
     system = Scripted()
     system.works, live = bool, system.live
+    live.limits = Limits(4, 10, 4)
     rounds = [await round_runner.run_round(live, scenario("idle+sigkill"))]
     assert rounds[0].end == "stuck"
     began_s, system.works, system.on_look = trio.current_time(), lambda: True, crawl
-    with trio.fail_after(100):
-        await round_runner.wait_out(live, rounds, Limits(60, 60, 60))
-    assert trio.current_time() - began_s >= 60
+    with trio.fail_after(50):
+        await round_runner.wait_out(live, rounds, Limits(20, 20, 20))
+    assert trio.current_time() - began_s >= 20
