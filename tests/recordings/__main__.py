@@ -14,7 +14,7 @@ import pytest
 from kbroker.drills.judge.compare.expected_results import ExpectedResults
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.options import Options
-from kbroker.drills.search import baseline_run, drilled, scenario_runner
+from kbroker.drills.search import baseline_run, drilled, rounds
 from kbroker.drills.search.confirmer import Confirmer
 from kbroker.testing import drill
 
@@ -80,7 +80,7 @@ def record(arguments):
         spy(baseline_run, "failed_round", note_baseline)
         spy(baseline_run, "judge_baseline", note_baseline)
         spy(ExpectedResults, "learn", lambda _, page: learned.append(page))
-        spy(scenario_runner, "judge_start", note_start)
+        spy(rounds, "judge_start", note_start)
         patch.setattr(Confirmer, "time_s", lambda *_: 0.0)
         patch.setattr(drilled, "try_without_fault", no_further_rounds)
         drill(**arguments)

@@ -33,7 +33,8 @@ from kbroker.testing import launcher
 
 from .baseline_run import baseline_run
 from .harm_without_faults import try_without_fault
-from .scenario_runner import Driver, ScenarioRunner
+from .rounds import Driver
+from .scenario_runner import ScenarioRunner
 from .search import Search
 
 if TYPE_CHECKING:

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from kbroker.drills.run.services.description import System
     from kbroker.drills.run.system.live_system import LiveSystem
 
-    from .scenario_runner import Driver
+    from .rounds import Driver
 
 FAULTLESS_S_MAX: Final = 90.0  # enough for a timer of a minute
 MARGIN: Final = 1.25

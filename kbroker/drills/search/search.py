@@ -35,7 +35,8 @@ if TYPE_CHECKING:
     from kbroker.drills.plan.schedule import Schedule
     from kbroker.drills.run.services.description import System
 
-    from .scenario_runner import Rounds, ScenarioRunner
+    from .rounds import Rounds
+    from .scenario_runner import ScenarioRunner
     from .suspicions import Ruling
 
 ESSENTIAL_RETRIES: Final = 2  # a busy machine must not fail a service by making it miss a moment

@@ -11,7 +11,8 @@ from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.report_types import Accepted
 from kbroker.drills.run.services.description import System
-from kbroker.drills.search.scenario_runner import Driver, ScenarioRunner
+from kbroker.drills.search.rounds import Driver
+from kbroker.drills.search.scenario_runner import ScenarioRunner
 from kbroker.drills.search.search import Search
 from kbroker.drills.wording import RESULT_HARMS
 from tests.kbroker.drills.samples import (

@@ -9,7 +9,7 @@ import trio
 from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 from kbroker.drills.search import harm_without_faults
 from kbroker.drills.search.harm_without_faults import FAULTLESS_S_MAX, try_without_fault
-from kbroker.drills.search.scenario_runner import Driver
+from kbroker.drills.search.rounds import Driver
 from tests.kbroker.drills.run.worlds import World, nothing
 from tests.kbroker.drills.samples import checked, observed, record, scenario
 

@@ -10,7 +10,7 @@ from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import CHECKER, level_of
 from kbroker.drills.judge.rounds import judge_start
 from kbroker.drills.report_types import Diagnosis
-from kbroker.drills.search import scenario_runner
+from kbroker.drills.search.rounds import Rounds
 from kbroker.drills.search.search import GIVING_WAY_S
 from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX
 from tests.kbroker.drills.samples import checked, invoice, scenario
@@ -243,9 +243,9 @@ async def test_the_time_of_another_baseline_round_does_not_count_as_a_wait_for_r
         await trio.sleep(1)
 
     times_s, baseline_rounds_s = [], []
-    monkeypatch.setattr(scenario_runner, "judge_start", judge)
+    monkeypatch.setattr("kbroker.drills.search.rounds.judge_start", judge)
     world.driver.learn_varying_fields = learn_varying_fields
-    monkeypatch.setattr(scenario_runner.Rounds, "has_wrong_results", lambda _: True)
+    monkeypatch.setattr(Rounds, "has_wrong_results", lambda _: True)
     await world.run(RESETS[:1])
     assert max(times_s) <= baseline_rounds_s[0]
 
