@@ -196,11 +196,13 @@ def test_produce_takes_dicts_text_and_python_types_also_in_transactions(seeded):
 
 def test_produce_writes_nothing_if_one_record_does_not_fit(seeded):
     wrong = ORDERS["avro"] | {"items": [{"name": "a"}, {"name": 5}]}
+    plain = {"value": "plain", "raw": True}
     with pytest.raises(InvalidArgument) as raised:
-        seeded.produce("avro", ["plain", {"value": ORDERS["avro"]}, {"value": wrong}])
+        seeded.produce("avro", [plain, {"value": ORDERS["avro"]}, {"value": wrong}])
     assert str(raised.value) == (
         "Record 3: the value does not fit subject 'avro-value': "
-        "the field items[1].name must be a string, not 5."
+        "the field items[1].name must be a string, not 5. "
+        'To store it without a schema, give the record "raw": true.'
     )
     assert len(seeded.records("avro")) == 1
     with pytest.raises(InvalidArgument, match=r"Record 1: .* Did you mean avro-value\?"):
@@ -388,7 +390,8 @@ def test_gaps_transactions_and_plain_records_keep_their_places_among_encoded_one
 def test_a_seed_of_only_schemas_is_planted(tmp_path):
     with testing.broker(seed=write_seed(tmp_path, [NUMBER]), registry=True) as kafka:
         kafka.produce("t", [{"value": {"a": 1}}])
-        kafka.produce("t", [{"key": '{"a": 2}', "value": "plain"}], key_subject="t-value")
+        plain = {"key": '{"a": 2}', "value": "plain", "raw": True}
+        kafka.produce("t", [plain], key_subject="t-value")
         found = [(each.key, each.value) for each in kafka.records("t")]
     assert found == [(None, b"\0\0\0\0\1\2"), (b"\0\0\0\0\1\4", b"plain")]
 
