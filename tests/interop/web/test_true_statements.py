@@ -189,10 +189,10 @@ def test_the_acl_form_trims_the_users_name_and_fills_in_the_clusters(page, visit
     for resource, name in (("cluster", CLUSTER), ("group", "typed"), ("cluster", CLUSTER)):
         page.get_by_label("Resource").select_option(resource)
         expect(page.locator("[name=resource_name]")).to_have_value(name)
-    page.get_by_label("Host").fill("localhost")
+    page.get_by_label("Host", exact=True).fill("localhost")
     click(page, "Add")
     shows(page, "not an IP address", "dialog")
-    page.get_by_label("Host").fill("*")
+    page.get_by_label("Host", exact=True).fill("*")
     click(page, "Add")
     shows(page, "User:carolallowreadclusterkafka-clusterliteral*")
 
