@@ -63,11 +63,13 @@ class Checker(RemoteRegistrar):
         if not live:
             self.new_subjects.add(subject)
         found = self._registered(subject, body) if live and not is_local else None
+        verdict: Verdict | None
         if found and (found["version"] == live[-1] or subject not in self._named):
             verdict = Verdict("compatible", [])
         elif is_local or (verdict := self._ask_registry(subject, body)) is None:
             verdict, is_local = self._check_in_copy(version, live, body), True
-        self.checked[line.position] = Checked(verdict, found and found["version"], is_local)
+        known = found["version"] if found else None
+        self.checked[line.position] = Checked(verdict, known, is_local)
         if found:
             return Registered(line, found["version"], found["id"], None)
         own = self._unregistered.setdefault(subject, {})
