@@ -155,7 +155,7 @@ class Consume:
         self._output = output
         self._commits = commits
         decoder = decoder_from(arguments)
-        self._decoder = decoder and RecordDecoder(decoder, is_export=arguments.json)
+        self._decoder = RecordDecoder(decoder, is_export=arguments.json) if decoder else None
         self._isolation = Isolation[arguments.isolation_level.upper()]
         self._start_at, self._count_back = _start(arguments)
         self._end_at: int | None = END if arguments.until_end else None
