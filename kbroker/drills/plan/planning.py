@@ -260,8 +260,8 @@ def scenario_named(
         hint = suggestion(rest, [BASELINE.name, *NAMED]) or choices
         reason = why_misspelled(name, links) or f"Unknown drill {rest[:200]!r}.{hint}"
         raise InvalidArgument(reason)
-    if reason := why_illegal(scenario):
-        raise InvalidArgument(f"The parts of the scenario {name} do not go together: {reason}.")
+    if conflict := why_illegal(scenario):
+        raise InvalidArgument(f"The parts of the scenario {name} do not go together: {conflict}.")
     return scenario
 
 

@@ -22,7 +22,7 @@ import json
 import os
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeGuard
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeAlias, TypeGuard
 
 from kbroker.client.record_json.exports import FORM_FIELDS, named_form, tool_of
 from kbroker.client.record_json.forms import (
@@ -60,13 +60,20 @@ if TYPE_CHECKING:
     from kbroker.client.record_json.input import Chunk
     from kbroker.storage.record.scanner import New
 
-    from .hub import Hub
     from .messages import Fields
+    from .node import Node
     from .seed_registrations import SchemaLine, SchemaUses
+
+    class Nodes(Protocol):
+        """The part of the `Hub` that planting schemas needs."""
+
+        async def running(self) -> Iterable[Node]: ...
+
+        async def spread_metadata(self) -> None: ...
 
     # It also gets the topics whose records are to be written.
     PlantSchemas: TypeAlias = Callable[
-        [Hub, Cluster, list[str]], Awaitable[dict[str, list[Entry]] | None]
+        [Nodes, Cluster, list[str]], Awaitable[dict[str, list[Entry]] | None]
     ]
 
 _DEFAULT_FIELDS: Final = (

@@ -41,8 +41,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import Cluster
     from kbroker.harness.control.entries import Entry
-    from kbroker.harness.control.hub import Hub
-    from kbroker.harness.control.seed import Seed
+    from kbroker.harness.control.seed import Nodes, Seed
     from kbroker.harness.control.seed_registrations import SchemaLine
 
     from .api.app import Handler
@@ -77,7 +76,7 @@ class _Planter:
     last_ids: dict[str, int]  # after those changes
 
     async def plant(
-        self, hub: Hub, cluster: Cluster, topics: list[str]
+        self, hub: Nodes, cluster: Cluster, topics: list[str]
     ) -> dict[str, list[Entry]] | None:
         """See `Seed.plant_schemas`."""
         await create_schemas_topic(cluster, hub.spread_metadata)

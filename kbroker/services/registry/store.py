@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import Cluster
     from kbroker.harness.control.hub import Hub
+    from kbroker.harness.control.seed import Nodes
 
 
 TOPIC_CONFIGS: Final = {"cleanup.policy": "compact", "max.message.bytes": str(8 << 20)}
@@ -236,7 +237,7 @@ async def read_state(cluster: Cluster) -> State:
     return state
 
 
-async def share_ids(hub: Hub, state: State) -> None:
+async def share_ids(hub: Nodes, state: State) -> None:
     """Give the state and the running nodes' files the highest ids that any of them has.
 
     A node that fails only causes a warning, because the topic has the ids too.

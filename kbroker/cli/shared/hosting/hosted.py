@@ -36,13 +36,13 @@ if TYPE_CHECKING:
     from starlette.types import ASGIApp
 
     from kbroker.broker.node.settings import BrokerSettings
+    from kbroker.client.admin.subjects import Request
     from kbroker.harness.control.agent.agent import Agent
     from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.interfaces import RequestInterceptor
     from kbroker.harness.control.kept.archive import Manifest
     from kbroker.local.cluster.layout import Ports
     from kbroker.local.cluster.running import Task
-    from kbroker.services.web.console.schemas import Request
     from kbroker.services.web.server import WebServer
 
     # Bound servers, each with what creates its application.

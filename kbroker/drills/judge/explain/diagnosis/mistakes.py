@@ -104,7 +104,8 @@ def missing_topic(evidence: Evidence, advice: str = "") -> Mistake | None:
 def of_checker(evidence: Evidence, rules: Sequence[str]) -> Mistake | None:
     """Return a `Mistake` for the first Kafka usage rule in `rules` that was broken, or None."""
     trace = evidence.trace
-    topics = {evidence.topic, *(each.where[0] for each in (*trace.locations, *trace.of(Wrote)))}
+    topics = {evidence.topic, *(each.where[0] for each in trace.locations)}
+    topics.update(each.where[0] for each in trace.of(Wrote))
     findings = evidence.service.findings
     near = [each for each in findings if each.rule not in _OF_ONE_TOPIC or each.topic in topics]
     found = (each for rule in rules for each in near if each.rule == rule)
