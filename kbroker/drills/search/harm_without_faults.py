@@ -40,7 +40,7 @@ FAULTLESS_S_MAX: Final = 90.0  # enough for a timer of a minute
 MARGIN: Final = 1.25
 MARGIN_S: Final = 3.0  # for results that came while the service was being stopped
 ROUND_S_MIN: Final = 0.25  # between the beginnings of two rounds, which bounds their number
-_OF_TIMERS: Final = ("lost", "duplicated")  # the harms after which these rounds are run
+_OF_TIMERS: Final = {"lost", "duplicated"}  # the harms after which these rounds are run
 _VERBS: Final = {
     "lost": "loses",
     "wrong": "gives wrong results for",

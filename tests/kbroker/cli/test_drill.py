@@ -161,7 +161,7 @@ def test_a_single_broker_listens_on_the_port_and_jobs_are_not_repeated(options_o
         ("--json /no/such/file true", "--json /no/such/file: cannot write"),
         ("--report / true", "--report /: cannot write"),
         ("--json same --junit ./same true", "a file of their own"),
-        ("--jobs 2 --registry -- true", "Use --registry 0"),
+        ("--jobs 2 --registry 127.0.0.1:7000 true", "Use --registry 0"),
         ("--jobs 2 --control 127.0.0.1:7000 true", "Use --control 0"),
         ("--allow stored-twise true", "Did you mean stored-twice"),
         ("--nodes 3 --set node.id=1 true", "cannot be set for a whole cluster"),

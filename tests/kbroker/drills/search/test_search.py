@@ -80,9 +80,7 @@ async def test_a_round_that_turns_out_slow_does_not_keep_all_jobs_waiting_for_a_
     assert max(b - a for a, b in pairwise(began_s)) <= GIVING_WAY_S + world.round_s
 
 
-async def test_a_start_that_is_cancelled_for_another_job_still_reports_its_loss(
-    autojump_clock, world
-):
+async def test_a_start_with_a_new_loss_is_not_cancelled_for_another_job(autojump_clock, world):
     async def conclude(live, rounds):
         if RESETS[1] in live.names and not slow:
             slow.append(live)
@@ -91,10 +89,12 @@ async def test_a_start_that_is_cancelled_for_another_job_still_reports_its_loss(
 
     slow = []
     world.driver.conclude = conclude
-    world.loses = lambda name: name in (RESETS[1], "cache.1+reset")
-    verdicts = await world.run([RESETS[1], "cache.1+reset"], jobs=2, budget_s=5)
-    assert verdicts[RESETS[1]].has_loss
-    assert trio.current_time() < 150
+    world.loses = lambda name: name == RESETS[1] and not slow
+    world.findings = lambda name: [checked(OLD)] * (name == "cache.1+reset")
+    names = [RESETS[1], "cache.1+reset"]
+    verdicts = await world.run(names, jobs=2, budget_s=5, seems_separate=True)
+    assert failed(verdicts).keys() == set(names)
+    assert trio.current_time() > 150
 
 
 async def test_only_one_of_several_jobs_starts_a_cluster(autojump_clock, world):
