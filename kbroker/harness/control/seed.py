@@ -28,6 +28,7 @@ from kbroker.client.record_json.exports import FORM_FIELDS, named_form, tool_of
 from kbroker.client.record_json.forms import (
     EXPORT_BEGIN,
     EXPORT_END,
+    PARTS,
     RECORD_FIELDS,
     GivenRecord,
     SchemaContext,
@@ -136,6 +137,7 @@ class Run(NamedTuple):
     start: int
     stop: int
     position: int  # of the chunk's first object among those of the seed
+    is_export: bool  # they are between EXPORT_BEGIN and EXPORT_END
 
 
 class SeedReader:
@@ -148,6 +150,7 @@ class SeedReader:
         self.may_be_expired: set[str] = set()
         self.exported: set[str] = set()  # the topics that an export describes
         self._has_registry = has_registry
+        self._subjects: set[str] = set()
         self._defaults: dict[str, Fields] = {}
         self._position = 0
         self._export_where: str | None = None  # of the first line of an export that has not ended
@@ -163,8 +166,15 @@ class SeedReader:
         """Return what a topic's entries are parsed with. A later line can change it."""
         own = dict(self._defaults.get(topic, {}))
         keeps_ids, is_raw = own.pop("keep_schema_ids", False), own.pop("raw", False)
+        parts = [each for each in PARTS if f"{topic}-{each}" in self._subjects and not is_raw]
         return SchemaContext(
-            topic, bool(self.schemas), own, keeps_ids=keeps_ids, is_file=True, is_raw=is_raw
+            topic,
+            bool(self.schemas),
+            own,
+            keeps_ids=keeps_ids,
+            is_file=True,
+            is_raw=is_raw,
+            subject_parts=parts,
         )
 
     def entries(self, run: Run) -> list[Entry]:
@@ -177,6 +187,8 @@ class SeedReader:
     def parsed(self, run: Run) -> Iterator[list[New] | Entry]:
         """Yield plain records in lists of tuples, which cost less, and each other entry."""
         context, objects = self.context(run.topic), run.chunk.values[run.start : run.stop]
+        if run.is_export:  # its records stay as they were, even without a schema id
+            context = context._replace(subject_parts=())
         for each in plain_tuples(objects, context):
             if isinstance(each, list):
                 yield each
@@ -193,6 +205,7 @@ class SeedReader:
             if not self._has_registry:
                 raise UserError(f"{where} registers a schema. {NEEDS_REGISTRY}")
             self.schemas.append(parse_schema_line(fields, path, where, position))
+            self._subjects.add(self.schemas[-1].subject)
             return None
         if fields == EXPORT_BEGIN:
             self._check_ended()
@@ -227,16 +240,17 @@ class SeedReader:
         position, start = self._position, 0
         self._position += len(chunk.values)
         topic: str | None = None
+        is_export = False
         for index, fields in enumerate(chunk.values):
             if type(fields) is dict and "value" in fields and fields.get("topic", "") == topic:
                 continue
             own = self.add_line(fields, chunk.where(index), path, position + index)
             if own != topic:
                 if topic is not None:
-                    yield Run(topic, chunk, start, index, position)
-                topic, start = own, index
+                    yield Run(topic, chunk, start, index, position, is_export)
+                topic, start, is_export = own, index, self._export_where is not None
         if topic is not None:
-            yield Run(topic, chunk, start, len(chunk.values), position)
+            yield Run(topic, chunk, start, len(chunk.values), position, is_export)
 
     def _check_ended(self) -> None:
         if self._export_where is not None:
@@ -317,11 +331,14 @@ def read_seed(
 
 def seed_notes() -> Notes:
     """Return a logger for hints about a `--seed` file's records, which suggests lines to add."""
-    return Notes(
-        advise=lambda topic, name, value: (
-            f"describe the topic with {json.dumps({'topic': topic, name: value})}"
-        )
-    )
+
+    def advise(topic: str, name: str, value: object) -> str:
+        line = json.dumps({"topic": topic, name: value})
+        if name == "raw":  # on the topic's line, it also leaves the good records unencoded
+            return f'give the record "raw": true, or for all records describe the topic with {line}'
+        return f"describe the topic with {line}"
+
+    return Notes(advise=advise)
 
 
 def seed_files(path: str) -> list[str]:

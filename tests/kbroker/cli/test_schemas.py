@@ -184,6 +184,14 @@ def test_a_return_to_an_older_version_is_checked_against_the_latest(run):
     assert "incompatible" in run("check", "a", avro(ID, NOTE), status=1)
 
 
+def test_an_import_may_stay_at_a_version_that_the_latest_could_not_return_to(run):
+    run("register", "orders-value", protos())
+    newer = write("price.proto", PRICE % "int32" + " message Tax {}")
+    run("register", "shop/price.proto", newer)
+    assert "is already version 1 of shop/price.proto" in run("check", "orders-value", protos())
+    run("check", "shop/price.proto", "api/shop/price.proto", status=1)
+
+
 def test_a_file_is_checked_with_imports_that_are_not_registered(run, kafka):
     def results(path, status=0):
         rows = run("check", "orders-value", path, "--json", status=status)

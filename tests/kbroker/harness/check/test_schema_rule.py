@@ -122,7 +122,7 @@ def test_a_stock_client_is_judged_by_the_schemas_of_a_seed(tmp_path):
     seed = tmp_path / "seed.jsonl"
     seed.write_text(
         '{"subject": "orders-value", "type": "AVRO", "schema": {"type": "int"}}\n'
-        '{"topic": "orders", "value": "of the seed, which is no client"}\n'
+        '{"topic": "orders", "value": "of the seed, which is no client", "raw": true}\n'
     )
     with broker(registry=True, check=True, seed=seed) as kafka:
         for _ in range(2):

@@ -226,5 +226,6 @@ def test_json_from_rpk_is_refused_until_its_form_is_named_if_its_topic_has_a_sub
     with pytest.raises(UserError, match=r'"value_subject": "t-value".*"raw": true'):
         last(ORDER, line)
     assert last(ORDER, {"topic": "t", "raw": True}, line).value == b'{"id": 7}'
-    assert last(ORDER, {"topic": "t", "exported_by": "kbroker"}, line).value == b'{"id": 7}'
+    with pytest.raises(UserError, match="the value has no schema id"):
+        last(ORDER, {"topic": "t", "exported_by": "kbroker"}, line)
     assert last(ORDER, {"topic": "t", "value_subject": "t-value"}, line).value == framed(1)

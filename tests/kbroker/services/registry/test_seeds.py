@@ -378,7 +378,7 @@ def test_a_topic_line_gives_the_messages_of_its_records(tmp_path):
 
 
 def test_gaps_transactions_and_plain_records_keep_their_places_among_encoded_ones(tmp_path):
-    records = [{"value": {"a": 1}}, "plain"]
+    records = [{"value": {"a": 1}}, {"value": "plain", "raw": True}]
     lines = [{"gap": 2}, {"transaction": "abort", "records": records}, {"value": {"a": 2}}]
     path = write_seed(tmp_path, [NUMBER, *(each | {"topic": "t"} for each in lines)])
     gap, transaction, last = read_seed(path, encode_seed).records["t"]

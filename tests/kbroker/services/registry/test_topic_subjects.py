@@ -9,6 +9,7 @@ import pytest
 from kbroker import testing
 from kbroker.cli import main
 from kbroker.harness.control.errors import InvalidArgument
+from kbroker.harness.control.operations.seeded.text_digests import text_digests
 from kbroker.services.registry import REGISTRY_URL_VARIABLE
 from tests.kbroker.services.registry.clients import Http, record
 from tests.kbroker.testing.failed_tests import report
@@ -193,3 +194,58 @@ def test_the_report_marks_what_lacks_the_schema_id_of_its_topic(kafka):
     kafka.produce("t", [ORDER, {"key": "k", "value": '{"id":7}', "raw": True}, None, in_header])
     (marked,) = (each for each in report(kafka) if "no schema id" in each)
     assert marked.endswith('key k, value {"id":7} (no schema id)')
+
+
+def write_seed(folder, *lines):
+    (path := folder / "seed.jsonl").write_text("".join(f"{json.dumps(e)}\n" for e in lines))
+    return str(path)
+
+
+def subject_line(topic):
+    return {"subject": f"{topic}-value", "type": "AVRO", "schema": record(id="int")}
+
+
+def test_a_seeds_text_is_encoded_with_the_subjects_that_it_registers(served, run, tmp_path):
+    name, plain = next(NAMES), next(NAMES)
+    path = write_seed(
+        tmp_path,
+        {"topic": name, "key": "k", "value": ORDER},  # above its schema
+        subject_line(name),
+        {"topic": name, "value": "hello", "raw": True},
+        {"topic": name, "value": None},
+        {"topic": plain, "value": ORDER},
+    )
+    rest = [(None, b"hello"), (None, None)]
+    assert run("topics", "load", path)[0] == 0
+    assert stored(served, name) == [(b"k", VALUE), *rest]
+    with testing.broker(seed=path, registry=True) as seeded:
+        assert stored(seeded, name) == [(b"k", b"\0\0\0\0\1\x0e"), *rest]
+        assert stored(seeded, plain) == [(None, ORDER.encode())]
+
+
+def test_a_seeds_text_that_does_not_fit_is_refused_until_it_is_raw(served, run, tmp_path):
+    name = next(NAMES)
+    lines = subject_line(name), {"topic": name, "value": "hello"}
+    status, _, error = run("topics", "load", write_seed(tmp_path, *lines))
+    cure = {"topic": name, "raw": True}
+    assert (status, "line 2: the value does not fit" in error) == (1, True)
+    assert 'give the record "raw": true' in error
+    assert json.dumps(cure) in error
+    assert run("topics", "load", write_seed(tmp_path, *lines, cure))[0] == 0
+    assert stored(served, name) == [(None, b"hello")]
+
+
+def test_an_export_keeps_its_bad_record_and_text_after_it_is_encoded(served, topic, run, tmp_path):
+    source, copy = topic("value"), next(NAMES)
+    served.produce(source, [VALUE, ORDER], raw=True)
+    lines = map(json.loads, run("topics", "export", source)[1].splitlines())
+    path = write_seed(tmp_path, *lines, {"topic": source, "value": ORDER})
+    assert run("topics", "load", path, f"--rename={source}={copy}")[0] == 0
+    assert [each.value for each in served.records(copy)] == [VALUE, ORDER.encode(), VALUE]
+
+
+def test_raw_is_no_edit_of_a_seed_that_an_earlier_release_has_written(tmp_path):
+    line = {"topic": "t", "value": "hello"}
+    noted = text_digests([write_seed(tmp_path, line)])
+    assert text_digests([write_seed(tmp_path, line | {"raw": True})]) == noted
+    assert text_digests([write_seed(tmp_path, {"topic": "t", "raw": True}, line)]) == noted

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 _DEFAULT_FIELDS: Final = frozenset(
     (
         *("key_subject", "key_version", "key_message", "decimals", "skip_rules"),
-        *("value_subject", "value_version", "value_message", "keep_schema_ids", "raw"),
+        *("value_subject", "value_version", "value_message", "keep_schema_ids"),
         *("exported_by", "key_encoding", "value_encoding", "missing_value", "large_numbers"),
     )
 )
@@ -32,6 +32,7 @@ def text_digests(paths: Sequence[str]) -> dict[str, list[str]]:
         for _, fields in read_objects(path):
             if not isinstance(fields, dict) or ("subject" in fields and "topic" not in fields):
                 continue
+            fields.pop("raw", None)  # it asks for what that release did without it
             if "topic" in fields and fields.keys() <= _TOPIC_FIELDS:
                 defaults[fields["topic"]] = {
                     n: v for n, v in fields.items() if n in _DEFAULT_FIELDS
