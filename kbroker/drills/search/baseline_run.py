@@ -133,8 +133,14 @@ async def learn_varying_fields(system: System, may_be_chance: Callable[[], bool]
     expected_results.learn(first.page)
 
 
-async def _attempt(runner: BaselineRunner, system: System, usage: Usage | None) -> _Attempt:
-    """Run the test input twice without faults, restarting the service in between only if needed."""
+async def _attempt(
+    runner: BaselineRunner, system: System, usage: Usage | None, lossy: _Attempt | None = None
+) -> _Attempt:
+    """Run the test input twice without faults, restarting the service in between only if needed.
+
+    `lossy` is an attempt whose second round has lost records. A service may rightly skip what it
+    has seen before, but then it does so again. So that loss stands if this attempt lacks nothing.
+    """
     if not system.template.has_ids:
         return await _on_two_starts(runner, system, usage, ())
     async with runner.start(replace(system, can_share_start=True), usage=usage) as live:
@@ -146,6 +152,7 @@ async def _attempt(runner: BaselineRunner, system: System, usage: Usage | None) 
         # the records, or whether an option is wrong and kbroker sees none of its results.
         if is_whole and (results or first.is_committed) and live.ledger.stray is None:
             rounds.append(await runner.in_portions(live, first))
+        is_short = lossy is None and await _has_lost_in_second(runner, live, rounds)
         rounds = await runner.stop(live, rounds)
     differing: Sequence[BaselineRound] = ()
     if (stray := live.ledger.stray) is not None:
@@ -155,8 +162,12 @@ async def _attempt(runner: BaselineRunner, system: System, usage: Usage | None) 
     elif len(rounds) == 1 or not results:
         reason = "its results could be read only when the service had stopped"
     elif (baseline := _judged(live, rounds)).system.expected_results is None:
+        if is_short and any(each.rule == "lost" for each in baseline.verdict.errors):
+            return await _attempt(runner, system, usage, baseline)
         reason = "two rounds on one start had different results"
         differing = rounds if first.outputs == results else ()
+    elif lossy is not None and len(first.outputs) >= len(lossy.rounds[0].outputs):
+        return lossy
     else:
         return baseline
     remark = (
@@ -164,6 +175,17 @@ async def _attempt(runner: BaselineRunner, system: System, usage: Usage | None) 
         "but the run is slower."
     )
     return replace(await _on_two_starts(runner, system, usage, differing), remarks=[remark])
+
+
+async def _has_lost_in_second(
+    runner: BaselineRunner, live: LiveSystem, rounds: Sequence[BaselineRound]
+) -> bool:
+    """Return True if the second round lacks results of the first, and they do not come late."""
+    if len(rounds[-1].outputs) >= len(rounds[0].outputs) or live.ledger.stray is not None:
+        return False
+    verdict, _ = judge_baseline(live.system.options, _observed(live, rounds))
+    has_loss = any(each.rule == "lost" for each in verdict.errors)
+    return has_loss and not await runner.has_more_results(live)
 
 
 async def _on_two_starts(
@@ -307,21 +329,22 @@ class BaselineRunner:
         first, last = failed[0], failed[-1]
         is_second_short = len(last.outputs) < len(first.outputs)
         async with self.start(system) as live:
-            late_s = live.limits.late_s
-            system.options.on_long_work(
-                f"Results are missing. Waiting {late_s:.0f} s for late ones."
-            )
             if system.can_share_start or not is_second_short:
                 first = await self.at_once(live)
             if is_second_short:
                 await self.in_portions(live, first)
-            seen = live.ledger.version
-            live.progress.resume()
-            are_late = await live.progress.allow(
-                lambda _: live.ledger.version != seen, late_s, lines=True
-            )
+            are_late = await self.has_more_results(live)
             await live.stop(may_hurry=True)
         return are_late
+
+    async def has_more_results(self, live: LiveSystem) -> bool:
+        """Return True if a further result comes within the time that a late one may take."""
+        seen, late_s = live.ledger.version, live.limits.late_s
+        live.system.options.on_long_work(
+            f"Results are missing. Waiting {late_s:.0f} s for late ones."
+        )
+        live.progress.resume()
+        return await live.progress.allow(lambda _: live.ledger.version != seen, late_s, lines=True)
 
 
 def _has_finished_portion(state: State) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -16,7 +16,7 @@ from kbroker.drills.judge.rounds import judge_round, judge_start
 from kbroker.drills.plan.waiting import PATIENCE_S, limits_of
 from kbroker.drills.run.rounds import round_runner
 from kbroker.drills.run.system.system_start import start_system
-from kbroker.drills.seen_harm import Doubt, harms_in
+from kbroker.drills.seen_harm import Doubt, Reason, harms_in
 
 from .baseline_run import learn_varying_fields
 
@@ -32,6 +32,8 @@ if TYPE_CHECKING:
     from kbroker.drills.run.services.description import System
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seen_harm import SeenHarm
+
+OF_MISSING: Final = ("lost", "wrong")  # the harms that a late result can undo
 
 
 class Driver:
@@ -61,7 +63,7 @@ class Rounds:
         self._lacking: set[int] = set()  # the rounds that ended without all their results
         self._stopped_s = math.inf  # when the service was stopped
         self.can_go_on = True
-        self.first_harms: list[SeenHarm] = []  # as they were at the end of each round
+        self._first_harms: list[SeenHarm] = []  # as they were at the end of each round
         self.verdicts: list[Verdict] = []  # the final ones, once the start has ended
 
     @property
@@ -91,7 +93,7 @@ class Rounds:
         verdict = self._slimmed(judge_round(options, observed, differences, blame))
         verdict = self._with_harms(verdict, differences, Doubt.CUT_SHORT)
         self._observations.append(verdict.observed)
-        self.first_harms += verdict.harms
+        self._first_harms += verdict.harms
         if differences.missing:
             self._lacking.add(observed.number)
         is_fit = round_runner.is_fit_to_go_on(observed, differences)
@@ -148,6 +150,25 @@ class Rounds:
             verdicts.append(self._with_harms(each, own, own_doubt))
         return verdicts
 
+    def former_harms(self) -> list[SeenHarm]:
+        """Return the harm that a round had at its end, and that its final verdict lacks.
+
+        Its results have come late, unless a failed step has left the round without a judgment.
+        """
+        final, differences = {e.observed.number: e for e in self.verdicts}, self._all_differences()
+        found = []
+        for harm in self._first_harms:
+            verdict, rule = final[harm.observed.number], harm.finding.rule
+            if any(each.rule == rule for each in verdict.findings):
+                continue
+            observed = verdict.observed
+            is_undone = rule in OF_MISSING and not (
+                differences[observed.number].missing or observed.violation
+            )
+            is_open = (observed.is_void or observed.results_failures) and not is_undone
+            found.append(harm if is_open else replace(harm, reason=harm.reason or Reason.LATE))
+        return found
+
     def _with_harms(self, verdict: Verdict, own: Differences, doubt: Doubt | None) -> Verdict:
         """Add a verdict's harms. What a service only adds to its right results is not among them.
 
@@ -156,8 +177,16 @@ class Rounds:
         observed, expected = verdict.observed, self._reference.expected_results.expected
         has_reread = any(each.summary.rewinds for each in observed.services.values())
         may_be_twice = own.duplicated or has_reread or observed.scenario.aborts_input
+        options, topology = self._system.options, self._reference.topology
+        breaks_promise = len(own.wrong) > len(own.missing) and any(
+            topology.is_once(options, each.source, name)
+            for each in own.wrong
+            for name in observed.services
+        )
         is_addition = {
-            "wrong": own.wrong and observed.violation is None and only_adds_fields(expected, own),
+            "wrong": own.wrong
+            and not (observed.violation or breaks_promise)
+            and only_adds_fields(expected, own),
             "duplicated": own.additional
             and not (may_be_twice or any(map(self._names_record, own.additional))),
         }

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import math
 from contextlib import asynccontextmanager
-from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.plan.waiting import Limits, limits_of
 from kbroker.drills.round_verdicts import Verdict
-from kbroker.drills.seen_harm import Doubt, Reason, outcome_of
+from kbroker.drills.seen_harm import Doubt, outcome_of
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 
 from .reproducing import Rerun
-from .rounds import Rounds
+from .rounds import OF_MISSING, Rounds
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Collection, Iterable
@@ -26,9 +25,6 @@ if TYPE_CHECKING:
 
 EXTRA_BASELINE_ROUNDS_MAX: Final = 3  # that show whether a wrong field only varies with time
 SLOW_MARGIN: Final = 1.5  # times the longest silence from which the service has recovered
-
-
-_OF_MISSING: Final = ("lost", "wrong")  # the harms that a late result can undo
 
 
 class ScenarioRunner:
@@ -66,7 +62,7 @@ class ScenarioRunner:
             rounds = Rounds(system, self._driver, live, self._detailed)
             yield rounds
             await rounds.conclude()
-            if rounds.lacks_anything() and self._has_new(rounds.judged(doubt()), _OF_MISSING):
+            if rounds.lacks_anything() and self._has_new(rounds.judged(doubt()), OF_MISSING):
                 system.turns.hold_on()
                 await rounds.wait_out()
             await rounds.stop()
@@ -74,7 +70,10 @@ class ScenarioRunner:
         final_doubt = doubt()
         await self._learn_varying_fields(rounds, final_doubt)
         rounds.verdicts = rounds.judged(final_doubt)
-        self._note_harms(rounds)
+        former = rounds.former_harms()
+        self.harms += [*(harm for each in rounds.verdicts for harm in each.harms), *former]
+        if any(each.observed.violation for each in former):
+            self.wait_longer(rounds.longest_wait_s)
 
     def is_new(self, harm: SeenHarm) -> bool:
         """Return True if a harm makes the verdict on its bug worse than it has been so far."""
@@ -110,15 +109,6 @@ class ScenarioRunner:
                 if is_due():  # another job may have found the field meanwhile
                     await self._driver.learn_varying_fields(self._system, may_be_chance)
                     self._extra_baseline_rounds += 1
-
-    def _note_harms(self, rounds: Rounds) -> None:
-        """Add the harm of a start that has ended to `self.harms`, also that which has gone."""
-        final = [harm for each in rounds.verdicts for harm in each.harms]
-        left = {(v.observed.number, each.rule) for v in rounds.verdicts for each in v.findings}
-        gone = [e for e in rounds.first_harms if (e.observed.number, e.finding.rule) not in left]
-        self.harms += [*final, *(replace(each, reason=Reason.LATE) for each in gone)]
-        if any(each.observed.violation for each in gone):
-            self.wait_longer(rounds.longest_wait_s)
 
     async def rerun(
         self, *scenarios: Scenario, is_thorough: bool, cut_s: float = math.inf

@@ -48,6 +48,9 @@ class Rounds(BaselineRunner):
     async def are_results_late(self, system, failed):
         return self.are_late
 
+    async def has_more_results(self, live):
+        return self.are_late
+
     @asynccontextmanager
     async def start(self, system, usage=None):
         self.system = replace(system, profile=replace(system.profile, has_state=self.has_state))
@@ -179,6 +182,24 @@ async def test_outcomes_that_differ_in_three_rounds_fail_without_a_third_start(
     verdict, _ = await run(rounds, WITH_IDS)
     assert ["--invariant" in each.fix for each in verdict.errors] == [True] * is_failed
     assert len(rounds.kinds) == len(declined)
+
+
+@pytest.mark.parametrize(
+    ("counts", "are_late", "rules"),
+    [
+        pytest.param([3, 2, 3, 3], False, ["lost"], id="once"),
+        pytest.param([3, 2, 3, 3], True, [], id="late"),
+        pytest.param([3, 2, 3, 2, 3, 3], False, [], id="state in memory"),
+        pytest.param([3, 2, 2, 2], False, [], id="state in a database"),
+    ],
+)
+async def test_a_loss_in_the_second_round_fails_unless_state_or_a_delay_explains_it(
+    rounds, counts, are_late, rules
+):
+    rounds.results_of = lambda _, values: map(record, values[: counts[len(rounds.kinds) - 1]])
+    rounds.are_late = are_late
+    verdict, _ = await run(rounds, WITH_IDS)
+    assert ([each.rule for each in verdict.errors], len(rounds.kinds)) == (rules, len(counts))
 
 
 async def test_a_service_that_has_results_only_for_later_input_has_lost_the_first(rounds):

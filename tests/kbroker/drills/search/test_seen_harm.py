@@ -243,6 +243,32 @@ async def test_a_loss_before_a_failed_step_of_the_drill_is_inconclusive(autojump
     assert [each.doubt for each in found[FIRST].findings] == [Doubt.CUT_SHORT]
 
 
+@pytest.mark.parametrize("mishap", [{"is_void": True}, {"results_failures": {"": "timed out"}}])
+@pytest.mark.parametrize("change", [lambda ids: ids[::2], lambda ids: [*ids, ids[0]]])
+async def test_harm_stays_inconclusive_if_a_later_step_of_its_own_round_fails(
+    autojump_clock, world, change, mishap
+):
+    async def stop_services(live, rounds):
+        return [replace(rounds[0], **mishap)] if len(world.starts) == 1 else rounds
+
+    change_once(world, lambda ids: map(invoice, change(ids)))
+    world.driver.stop_services = stop_services
+    assert (await world.run([FIRST], expect="exactly-once"))[FIRST].is_inconclusive
+
+
+@pytest.mark.parametrize(
+    ("expect", "level"), [("at-least-once", "warning"), ("exactly-once", "error")]
+)
+async def test_a_further_field_does_not_hide_a_duplicate_that_breaks_a_promise(
+    autojump_clock, world, expect, level
+):
+    def results_of(ids):
+        return [invoice(ids[0], attempt=1), invoice(ids[0], attempt=2), *map(invoice, ids[1:])]
+
+    change_once(world, results_of)
+    assert levels((await world.run([FIRST], expect=expect))[FIRST]) == [("wrong", level)]
+
+
 async def test_no_fault_that_may_stop_the_service_follows_a_round_with_late_results(
     autojump_clock, world
 ):
