@@ -1,5 +1,6 @@
 package io.kbroker;
 
+import java.time.ZonedDateTime;
 import java.time.temporal.TemporalAccessor;
 import java.util.ArrayList;
 import java.util.Base64;
@@ -44,6 +45,8 @@ final class Json {
     private static void write(Object value, StringBuilder out) {
         if (value instanceof Enum<?> constant) {
             quote(constant.name(), out);
+        } else if (value instanceof ZonedDateTime time) {
+            write(time.toOffsetDateTime(), out); // ISO 8601 has no names of zones
         } else if (value instanceof String || value instanceof UUID || value instanceof TemporalAccessor) {
             quote(value.toString(), out);
         } else if (value instanceof Record record) {

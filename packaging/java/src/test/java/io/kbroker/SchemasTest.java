@@ -10,6 +10,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.DayOfWeek;
 import java.time.LocalDate;
+import java.time.ZonedDateTime;
 import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
@@ -42,6 +43,12 @@ class SchemasTest {
             assertEquals("{\"price\":12.50,\"day\":\"2024-05-31\",\"weekday\":\"FRIDAY\",\"orders\":[{\"id\":1}]}",
                     found.valueAsString());
         }
+    }
+
+    @Test
+    void aZonedTimeIsWrittenWithItsOffsetAlone() {
+        var time = ZonedDateTime.parse("2024-05-31T13:45+02:00[Europe/Paris]");
+        assertEquals("[\"2024-05-31T13:45+02:00\"]", Json.text(List.of(time)));
     }
 
     @Test
