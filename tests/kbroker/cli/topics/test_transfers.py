@@ -110,6 +110,16 @@ def test_an_empty_topic_gets_the_partitions_and_configs_that_it_lacks(move, sour
     assert (configs["segment.ms"], configs["segment.jitter.ms"]) == ("222222", "1")
 
 
+def test_records_without_a_timestamp_do_not_hide_an_old_one(move, source, target, topic):
+    old = {"value": "old", "timestamp": now_ms() - 30 * DAY_MS}
+    source.produce(topic, [{"batch": ["undated"], "timestamps": False}, old])
+
+    move(topic)
+
+    assert [each.value for each in target.records(topic)] == [b"undated", b"old"]
+    assert int(target.configs.get(topic=topic)["retention.ms"]) > 30 * DAY_MS
+
+
 def test_configs_that_would_refuse_or_change_records_apply_only_afterwards(
     move, source, target, topic
 ):
