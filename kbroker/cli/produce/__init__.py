@@ -43,10 +43,10 @@ sent unchanged, and with --raw so are the others.
 
 A topic that the command creates gets the partitions that the records name.
 
-Lines may end with LF or CRLF. A blank line is a record, except with --json or --key-separator,
-which skip it. A byte order mark is dropped, and UTF-16 with a mark is converted to UTF-8. UTF-32
-needs --encoding. Any other encoding is sent unchanged unless --encoding names it; with --file, that
-causes a warning.
+Lines may end with LF or CRLF. A blank line is a record, except with --json, --key-separator or a
+schema for values, which skip it. A byte order mark is dropped, and UTF-16 with a mark is converted
+to UTF-8. UTF-32 needs --encoding. Any other encoding is sent unchanged unless --encoding names it;
+with --file, that causes a warning.
 
 With --json, records have the form of those in a seed file or an export (docs/control.md).
 Only `value` is required, and `topic` does not choose the topic. An indented object, alone or in an

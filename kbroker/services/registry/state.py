@@ -242,7 +242,8 @@ class State:
         """Find the target of a reference. Raises InvalidSchema if there is none."""
         name, subject, number = reference
         if number not in self.subjects.get(subject, {}):
-            raise InvalidSchema(f"reference '{name}': '{subject}' has no version {number}.")
+            wanted = "versions" if number == LATEST else f"version {number}"
+            raise InvalidSchema(f"reference '{name}': '{subject}' has no {wanted}.")
         return self.subjects[subject][number].resolvable()
 
     def structure(self, text: str) -> Structure:

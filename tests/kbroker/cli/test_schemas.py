@@ -326,3 +326,9 @@ def test_the_login_comes_from_the_url_the_variable_or_a_clients_file(run, monkey
         run("check", "a", avro(), f"--registry-url={url.replace('//', '//app:secret@')}")
         config = write("client.properties", "basic.auth.user.info=app:secret")
         assert run("delete", "a", f"--command-config={config}") == "Deleted 1 version of a.\n"
+
+
+def test_a_reference_to_the_latest_version_of_a_missing_subject_is_named(registry):
+    body = {"schema": '"Item"', "references": [{"name": "Item", "subject": "item", "version": -1}]}
+    verdict = subjects.Subjects(registry.request).check("order", body)
+    assert verdict == ("invalid", ["Invalid schema: reference 'Item': 'item' has no versions."])
