@@ -112,11 +112,11 @@ def test_an_empty_topic_gets_the_partitions_and_configs_that_it_lacks(move, sour
 
 def test_records_without_a_timestamp_do_not_hide_an_old_one(move, source, target, topic):
     old = {"value": "old", "timestamp": now_ms() - 30 * DAY_MS}
-    source.produce(topic, [{"batch": ["undated"], "timestamps": False}, old])
+    source.produce(topic, [old, {"batch": ["undated"], "timestamps": False}])
 
     move(topic)
 
-    assert [each.value for each in target.records(topic)] == [b"undated", b"old"]
+    assert [each.value for each in target.records(topic)] == [b"old", b"undated"]
     assert int(target.configs.get(topic=topic)["retention.ms"]) > 30 * DAY_MS
 
 
