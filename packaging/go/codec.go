@@ -3,6 +3,8 @@ package kbroker
 import (
 	"encoding/base64"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
+	"errors"
 	"math"
 	"reflect"
 	"strings"
@@ -75,6 +77,11 @@ func encodeStruct(source reflect.Value) any {
 // content is the key or value of a NewRecord: a string, bytes, nil, or anything else as its JSON.
 type content struct{ value any }
 
+// The base64 that encoding/json makes of bytes would be stored as it is in a field of Avro's type bytes.
+var refusingBytes = jsonv2.WithMarshalers(jsonv2.MarshalFunc(func([]byte) ([]byte, error) {
+	return nil, errors.New("give bytes inside a value as a string: Latin-1 for Avro, and base64 for Protobuf")
+}))
+
 func (c content) MarshalJSON() ([]byte, error) {
 	var bytes []byte
 	switch source := reflect.Indirect(reflect.ValueOf(c.value)); {
@@ -85,7 +92,7 @@ func (c content) MarshalJSON() ([]byte, error) {
 		bytes = source.Bytes()
 	default:
 		var err error
-		if bytes, err = json.Marshal(c.value); err != nil {
+		if bytes, err = jsonv2.Marshal(c.value, json.DefaultOptionsV1(), refusingBytes); err != nil {
 			return nil, err
 		}
 	}

@@ -54,4 +54,7 @@ func TestObjectsAndTextGetTheSchemaOfTheirTopic(t *testing.T) {
 	}
 	equal(t, found, [][]byte{{0xff}, []byte(`{"id":1}`), []byte("{ }"), nil, nil, {}})
 	fails(t, kafka.Produce(ctx, "plain", kbroker.Values(make(chan int))), kbroker.ErrInvalidArgument, "unsupported type")
+	fails(t, kafka.Produce(ctx, "plain", kbroker.Values(struct{ Blob []byte }{[]byte{1}})), kbroker.ErrInvalidArgument, "Latin-1")
+	check(kafka.Produce(ctx, "raw", kbroker.Values(map[string]json.RawMessage{"a": []byte("1")})))
+	equal(t, string(must(kafka.Records(ctx, "raw"))[0].Value), `{"a":1}`)
 }
