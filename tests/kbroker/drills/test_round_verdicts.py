@@ -30,3 +30,12 @@ def test_a_failure_of_a_scenario_replaces_its_unconfirmed_loss():
     verdicts.add(tried, (), Verdict(observed(), [replace(LOST, level="warning")]), 1.0)
     verdicts.add(tried, (), Verdict(observed(), [LOST], failures=3, repeats=3), 2.0)
     assert verdicts[tried].errors == [LOST]
+
+
+@pytest.mark.parametrize("others", [(), (scenario("write+down"),)])
+def test_an_inconclusive_scenario_stays_so_if_it_passes_later(others):
+    verdicts, tried = FinalVerdicts(), observed().scenario
+    doubted = replace(checked("wrong", "warning"), doubt="Another job ran at the same time.")
+    verdicts.add(tried, (), Verdict(observed(), [doubted]), 1.0)
+    verdicts.add(tried, others, Verdict(observed()), 2.0)
+    assert verdicts[tried].is_inconclusive

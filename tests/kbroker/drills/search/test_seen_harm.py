@@ -132,6 +132,13 @@ async def test_a_rare_further_field_is_only_a_warning_unless_it_recurs(autojump_
     assert levels((await world.run([FIRST]))[FIRST]) == [("wrong", "warning")]
 
 
+async def test_a_further_field_does_not_hide_the_loss_of_an_equal_result(autojump_clock, world):
+    world.books = Books(lambda ids: map(invoice, [ids[0], *ids]))
+    world.results_of = lambda ids: map(invoice, [ids[0], *ids])
+    change_once(world, lambda ids: [invoice(ids[0], sampled=True), *map(invoice, ids[1:])])
+    assert levels((await world.run([FIRST]))[FIRST]) == [("wrong", "error")]
+
+
 @pytest.mark.parametrize(("rewinds", "level"), [({}, "warning"), ({("in", 0): 0}, "error")])
 async def test_a_further_result_of_no_record_fails_at_once_only_if_input_was_read_again(
     autojump_clock, world, rewinds, level
