@@ -60,8 +60,7 @@ _OUTDATED: Final = Mistake(
 )
 _OTHER_VALUE: Final = UNKNOWN._replace(
     fix="look for an update that was lost, duplicated or overwritten by an older one. Leave a "
-    "field out of the comparison, by naming the others with --identify, only if it does not depend "
-    "on the input, like the name of a host"
+    "field out of the comparison only if it does not depend on the input, like the name of a host"
 )
 
 
