@@ -174,7 +174,7 @@ def _link(title: str) -> str:
 
 
 def _names(options: list[argparse.Action]) -> str:
-    *others, last = (f"`{(each.option_strings or [each.metavar])[0]}`" for each in options)
+    *others, last = (f"`{next(iter(each.option_strings), each.metavar)}`" for each in options)
     return f"{', '.join(others)} and {last}" if others else last
 
 
