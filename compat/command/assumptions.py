@@ -15,7 +15,7 @@ from kbroker.common.releases.release import find_release
 from kbroker.compat import login
 from kbroker.compat.marks import Mark, Needs, Sees
 from kbroker.compat.reports.circumstances import DENIALS, errors_met
-from kbroker.compat.reports.results import Check, Field, Outcome
+from kbroker.compat.reports.results import Check, Field
 from kbroker.config.topic import group_keys, topic_keys
 
 from .predating import Novelties, may_have_old_coordinator, without_predated
@@ -141,7 +141,7 @@ class Doubts:
             else:
                 kept.append(one)
         if reason and not kept:
-            return replace(check, outcome=Outcome.NOT_JUDGED, reason=reason, differences=[])
+            return replace(check, differences=[]).excused(reason)
         return replace(check, differences=kept)
 
     def _is_the_node_id_by_chance(self, field: Field) -> bool:

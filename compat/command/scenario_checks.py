@@ -112,6 +112,7 @@ def scenario_checks(
             check.differences.append(difference)
             continue
         check.not_compared.append(entry.step)
+        check.is_excused |= difference is not None
         if exemption and _leaves_another_state(entry, step, difference):
             detours.setdefault(scope, exemption)
     for check in checks.values():
@@ -121,6 +122,7 @@ def scenario_checks(
             check.reason = "needs --disposable"
         elif not check.reason:
             check.outcome, check.reason = Outcome.EQUAL, replaced.get(check.id, "")
+        check.is_excused &= check.outcome is Outcome.NOT_JUDGED
     return list(checks.values())
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat.compare import SILENT
 from kbroker.compat.marks import Timed
 from kbroker.compat.reports.circumstances import errors_met
-from kbroker.compat.reports.results import Obstacle, Outcome
+from kbroker.compat.reports.results import Obstacle
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -78,4 +78,4 @@ def _without(check: Check, is_explained: Callable[[Difference], bool], reason: s
     check.obstacle = Obstacle.TOO_SLOW
     if kept:
         return check
-    return replace(check, outcome=Outcome.NOT_JUDGED, reason=f"{Obstacle.TOO_SLOW}: {reason}")
+    return check.excused(f"{Obstacle.TOO_SLOW}: {reason}")

@@ -69,6 +69,7 @@ def document_of(run: Run, baseline: Baseline | None) -> dict[str, Any]:
                 "area": check.area,
                 "outcome": check.outcome.value,
                 "reason": cut(check.reason, CHARACTERS_MAX),
+                "excused": check.is_excused,
                 "steps": check.steps,
                 "steps_not_compared": len(check.not_compared),
             }

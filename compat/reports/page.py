@@ -19,6 +19,7 @@ from .results import Outcome
 from .text import (
     COLUMNS,
     clients_text,
+    excused_count,
     field_rows,
     headline,
     percent,
@@ -141,6 +142,7 @@ def _page(document: Mapping[str, Any]) -> Page:
         tables, mode = tables + _matrix_tables(document), ""  # pytest has no such option
     is_grave = bool(document["ended"]) or _tone(document["findings"]) == "bad"
     is_sure = document["status"] == 0 and _is_mostly_judged(document["totals"])
+    is_sure = is_sure and not excused_count(document)
     return Page(
         f"{document['target']} compared with {document['reference']}",
         headline(document),

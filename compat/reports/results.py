@@ -12,7 +12,7 @@ A check is a test, or the steps of one scenario that use one version of one API:
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
@@ -121,10 +121,15 @@ class Check:
     steps: int = 1
     not_compared: list[str] = field(default_factory=list)  # names of steps
     obstacle: Obstacle | None = None
+    is_excused: bool = False  # whether it has no verdict although it differs
     # The rows of a test in the matrix.
     items: frozenset[int] = frozenset()
     client: str | None = None
     asked: frozenset[tuple[str, int]] = frozenset()  # APIs and versions of its raw requests
+
+    def excused(self, reason: str) -> Check:
+        """Return this check as not judged, because the broker may not be to blame."""
+        return replace(self, outcome=Outcome.NOT_JUDGED, reason=reason, is_excused=True)
 
     def unjudged(self, obstacle: Obstacle, detail: str = "") -> Check:
         """Return this check without a verdict."""

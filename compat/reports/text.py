@@ -38,7 +38,15 @@ def headline(document: Document) -> str:
         for key, words in (("not_judged", "Not judged"), ("not_supported", "Not supported"))
         if totals[key]
     ]
+    if excused := excused_count(document):
+        verb = "differs" if excused == 1 else "differ"
+        shares.insert(0, f"{count_text(excused, 'other check')} {verb} and cannot be judged.")
     return " ".join([_verdict(document), *shares])
+
+
+def excused_count(document: Document) -> int:
+    """Count the checks that differ, and have no verdict because the broker may not be to blame."""
+    return sum(check["excused"] for check in document["checks"])
 
 
 def percent(part: int, whole: int) -> str:
@@ -52,16 +60,18 @@ def percent(part: int, whole: int) -> str:
 def _verdict(document: Document) -> str:
     totals, findings, reference = (document[key] for key in ("totals", "findings", "reference"))
     judged = count_text(totals["equal"] + totals["different"], "judged check")
-    if not findings:
+    is_sure = not excused_count(document)
+    if not findings and is_sure:
         return f"No differences from {reference} in {judged}."
     differ = f"{totals['different']} of {judged} differ{'s' * (totals['different'] == 1)}"
+    if not findings:
+        return f"{judged} {'is' if totals['equal'] == 1 else 'are'} equal to {reference}."
     ranks = Counter(one["severity"] for one in findings if not one["accepted"])
     accepted = len(findings) - ranks.total()
     if not ranks:
-        causes = count_text(accepted, "cause")
-        return (
-            f"No new differences from {reference}: {differ}, and the baseline accepts the {causes}."
-        )
+        start = f"No new differences from {reference}: {differ}"
+        start = start if is_sure else f"{differ} from {reference}"
+        return f"{start}, and the baseline accepts the {count_text(accepted, 'cause')}."
     affected = {check_id for one in findings for check_id in one["steps"]}
     unprepared = sum(
         check["id"] in affected and check["outcome"] != Outcome.DIFFERENT

@@ -61,6 +61,8 @@ def accepting(tmp_path):
         (run_of(EQUAL, UNSUPPORTED, Check("x", "fetch", reason="needs --long")), 0),
         (run_of(EQUAL, differing({"error_message": "a"}, {"error_message": "b"})), 1),
         (run_of(EQUAL, failed(is_preparation=True)), 1),
+        (run_of(EQUAL, Check("x", "fetch").excused("a quota throttles the run")), 0),
+        (run_of(Check("x", "fetch").excused("a quota throttles the run")), 2),
         (run_of(UNSUPPORTED), 2),
         (run_of(EQUAL, ended="the broker died"), 2),
         (run_of(failed(), ended="the broker died"), 2),

@@ -16,6 +16,7 @@ from .runs import EQUAL, KNOWN, UNSUPPORTED, accepted, differing, error, failed,
 SKIPPED = Check("x", "fetch", reason="needs --long")
 WORDED = differing({"error_message": "a"}, {"error_message": "b"}, name="a.c")
 WORDED_TOO = differing({"error_message": "a"}, {"error_message": "c"}, name="a.d")
+EXCUSED = Check("y", "fetch").excused("a quota throttles the run")
 ACCEPTED = accepted("As planned.", KNOWN)
 
 
@@ -49,6 +50,16 @@ ACCEPTED = accepted("As planned.", KNOWN)
             "Not judged: 2 of all 4 checks (50%). Not supported: 1 of all 4 checks (25%).",
         ),
         (
+            [EQUAL, EXCUSED],
+            "1 judged check is equal to Kafka. 1 other check differs and cannot be judged. "
+            "Not judged: 1 of all 2 checks (50%).",
+        ),
+        (
+            [EQUAL, KNOWN, EXCUSED, EXCUSED],
+            "1 of 2 judged checks differs from Kafka, and the baseline accepts the 1 cause. "
+            "2 other checks differ and cannot be judged. Not judged: 2 of all 4 checks (50%).",
+        ),
+        (
             [SKIPPED] + [EQUAL] * 999,
             "No differences from Kafka in 999 judged checks. "
             "Not judged: 1 of all 1000 checks (under 1%).",
@@ -68,6 +79,7 @@ def test_the_headline_says_what_it_counts_and_how_much_was_not_judged(checks, te
     ("checks", "baseline", "banner", "coloured"),
     [
         ([EQUAL, EQUAL, SKIPPED], None, "good", {"equal": "good"}),
+        ([EQUAL, EQUAL, EXCUSED], None, "warn", {"equal": "good"}),
         ([EQUAL, SKIPPED, SKIPPED], None, "warn", {"not judged": "warn", "judged": "warn"}),
         ([EQUAL, UNSUPPORTED], None, "warn", {"not supported": "warn", "judged": "warn"}),
         ([WORDED], None, "warn", {"different": "warn"}),
