@@ -15,7 +15,6 @@ from kbroker.common.releases.release import find_release
 from kbroker.compat import login
 from kbroker.compat.marks import Mark, Needs, Sees
 from kbroker.compat.reports.circumstances import DENIALS, errors_met
-from kbroker.compat.reports.results import Check, Field
 from kbroker.config.topic import group_keys, topic_keys
 
 from .predating import Novelties, may_have_old_coordinator, without_predated
@@ -26,6 +25,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.differential.recording import Recording
     from kbroker.compat.differential.scenario_runner import Observations
+    from kbroker.compat.reports.results import Check, Field
 
     from .plan import RunPlan
     from .target import Target
