@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 from kbroker.common.security.credentials import ITERATIONS_MIN, SCRAM_BY_NAME
 from kbroker.compat import login
 from kbroker.compat.kit.waiting import attempts
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import NotServed, Prefer
 from kbroker.security.authentication.scram_users import upsertion
 from kbroker.wire.errors import ErrorCode
@@ -33,18 +32,20 @@ from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHands
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.compat.raw import Connector, RawClient
+
 ANY = 1  # in each enum of a filter
 ACL_VERSION = Prefer(3, oldest=1)  # version 0 has no prefixed ACLs
 
 
-def create_user(host: str, port: int, name: str) -> login.Login:
+def create_user(connector: Connector, host: str, port: int, name: str) -> login.Login:
     """Create a user with a random password, and return its login once that works.
 
     Raises NotServed if the listener has no SCRAM, or the broker refuses to create the user.
     """
-    admin = login.chosen()
+    admin = connector.login
     assert admin is not None
-    with RawClient(host, port, login=admin.without_sasl()) as raw:
+    with connector.connect(host, port, login=admin.without_sasl()) as raw:
         handshake = SaslHandshakeRequest(mechanism=admin.mechanism)
         offered = [admin.mechanism, *raw.ask(handshake, 1, SaslHandshakeResponse).mechanisms]
     mechanism = next((one for one in offered if one in SCRAM_BY_NAME), None)
@@ -54,7 +55,7 @@ def create_user(host: str, port: int, name: str) -> login.Login:
     credential = upsertion(SCRAM_BY_NAME[mechanism], name, password, ITERATIONS_MIN)
     request = AlterUserScramCredentialsRequest(upsertions=[credential])
     try:
-        with RawClient(host, port) as raw:
+        with connector.connect(host, port) as raw:
             (result,) = raw.ask(request, Prefer(0), AlterUserScramCredentialsResponse).results
     finally:
         credential.salted_password = b""  # a report may show the request
@@ -62,7 +63,7 @@ def create_user(host: str, port: int, name: str) -> login.Login:
         raise NotServed(f"a new SCRAM user is refused: {ErrorCode(result.error_code).name}")
     user = admin.as_user(name, password, mechanism)
     for _ in attempts("the new user cannot log in"):
-        with suppress(login.LoginFailed), RawClient(host, port, login=user):
+        with suppress(login.LoginFailed), connector.connect(host, port, login=user):
             break
     return user
 

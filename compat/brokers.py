@@ -13,13 +13,15 @@ import socket
 import subprocess
 import sys
 import time
-from typing import TYPE_CHECKING
+from copy import copy
+from typing import TYPE_CHECKING, Self
 
 from kbroker.compat import apache
 from kbroker.compat.checking import CHECKS, OPTIONS
+from kbroker.compat.guard import Guard
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.programs import IMPORT_ROOT
-from kbroker.compat.raw import RawClient
+from kbroker.compat.raw import TIMEOUT_S, Connector
 from kbroker.compat.tool_process import run_tool
 from kbroker.local.cluster.layout import Ports, node_keys
 from kbroker.system.files import remove_tree
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.common.releases.release import Release
+    from kbroker.compat.raw import RawClient
 
 HOST = "127.0.0.1"
 REPOSITORY = IMPORT_ROOT  # for kbroker's own tests, which run in a checkout
@@ -56,7 +59,10 @@ class BrokerError(Exception):
 
 
 class Broker:
-    """A bootstrap address, and whether the tests may stop the process behind it."""
+    """A bootstrap address, and whether the tests may stop the process behind it.
+
+    Until it has the connector of a run, its guard lets nothing be changed or seen.
+    """
 
     name = "address"
     controllable = False
@@ -64,10 +70,20 @@ class Broker:
     def __init__(self, port: int, host: str = HOST) -> None:
         self.host = host
         self.port = port
+        self.connector = Connector(Guard(secrets.token_hex()))
 
     @property
     def bootstrap(self) -> str:
         return f"{self.host}:{self.port}"
+
+    def through(self, connector: Connector) -> Self:
+        """Return a copy whose connections that connector opens."""
+        reached = copy(self)
+        reached.connector = connector
+        return reached
+
+    def connect(self, timeout_s: float = TIMEOUT_S) -> RawClient:
+        return self.connector.connect(self.host, self.port, timeout_s)
 
 
 class Address(Broker):
@@ -89,6 +105,7 @@ class BrokerProcess(Broker):
 
     def __init__(self, folder: Path, settings: Mapping[str, str] | None = None) -> None:
         super().__init__(0)
+        self.connector = Connector(guard=None)
         self.folder = folder
         self.settings = dict(settings or {})
         self.environment: dict[str, str] = {}  # added to that of this process
@@ -183,7 +200,7 @@ class BrokerProcess(Broker):
             if self._process.poll() is not None:
                 raise BrokerError(f"{self.name} ended at start:\n{self.log_tail()}")
             try:
-                with RawClient(self.host, self.port, timeout_s=5) as client:
+                with self.connect(timeout_s=5) as client:
                     client.exchange(API_VERSIONS_V0)
                 return
             except OSError:

@@ -22,14 +22,14 @@ from kbroker.compat.brokers import Broker, BrokerError, BrokerProcess
 from kbroker.compat.checking import CHECKS
 from kbroker.compat.leftovers import made_by
 from kbroker.compat.placing import GROUP, TRANSACTION, first_coordinated
-from kbroker.compat.plugin import KINDS, SESSION, missing_java
-from kbroker.compat.raw import RawClient
+from kbroker.compat.plugin import KINDS, SESSION, connector_of, missing_java
 from kbroker.compat.served import NotServed, require_topic_ids
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
+
 
 NewBroker = Callable[..., BrokerProcess]
 
@@ -72,9 +72,9 @@ def asked_versions(request: pytest.FixtureRequest) -> Iterator[set[tuple[int, in
             raise pytest.skip.Exception(f"{name} v{version} is not served") from NotServed
         require_topic_ids(served, key, version)
 
-    RawClient.noting = note
+    connector_of(request.config).noting = note
     yield asked
-    RawClient.noting = None
+    connector_of(request.config).noting = None
 
 
 @pytest.fixture(autouse=True)
@@ -110,6 +110,7 @@ def start_broker(
 
     def start(settings: Mapping[str, str]) -> BrokerProcess:
         broker = chosen(tmp_path_factory.mktemp("broker"), SETTINGS | dict(settings))
+        broker.connector = connector_of(request.config)
         try:
             broker.start()
         except BaseException:
@@ -154,7 +155,7 @@ def _skip_unless_served(config: pytest.Config, keys: Collection[int]) -> None:
 
 def _served(broker: Broker) -> dict[int, range]:
     """Return the versions of each API that a broker advertises."""
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         return raw.served
 
 
@@ -164,7 +165,7 @@ def transactions(request: pytest.FixtureRequest, broker: Broker) -> int:
     _skip_unless_served(request.config, OF_TRANSACTIONS)
     if 3 not in request.config.stash[SERVED].get(ApiKey.API_VERSIONS, ()):
         return 0  # older versions have no features
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         asked = ApiVersionsRequest(client_software_name="compat", client_software_version="1")
         answer = raw.ask(asked, 3, ApiVersionsResponse)
     features = {one.name: one.max_version_level for one in answer.finalized_features}
@@ -207,7 +208,8 @@ def unique(request: pytest.FixtureRequest) -> Callable[[str], str]:
 
     def new(prefix: str) -> str:
         names = (f"{prefix}{made_by(session)}{os.getpid():x}n{number}" for number in numbers)
-        return first_coordinated(broker, names, *COORDINATED.get(prefix, [GROUP]))
+        kinds = COORDINATED.get(prefix, [GROUP])
+        return first_coordinated(broker, names, *kinds) if broker else next(names)
 
     return new
 
@@ -220,7 +222,7 @@ def java_classes(request: pytest.FixtureRequest) -> Iterator[Path]:
     """
     with tempfile.TemporaryDirectory(prefix="compat-java-") as folder:
         sources = (Path(__file__).parent / "clients" / "java").glob("*.java")
-        if request.config.getoption("bootstrap") and missing_java():
+        if request.config.getoption("bootstrap") and missing_java(request.config):
             yield Path(folder)
         else:
             yield apache.compile_java(sources, Path(folder))

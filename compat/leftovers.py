@@ -38,7 +38,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.compat.brokers import Broker
-    from kbroker.compat.raw import Terms
     from kbroker.wire.message import Message
 
 PATIENCE_S = 15.0  # for things to disappear once their removal has been requested
@@ -89,11 +88,11 @@ def made_by(session: str) -> str:
     return f"-{session}-"
 
 
-def why_unfit(broker: Broker, session: str, terms: Terms | None = None) -> str | None:
+def why_unfit(broker: Broker, session: str) -> str | None:
     """Create and delete one topic. Return why a session should not make many more, or None."""
     topic = CreatableTopic(name=f"trial{made_by(session)}0", num_partitions=1, replication_factor=1)
     try:
-        with Asker(broker.host, broker.port, terms=terms) as asker:
+        with Asker(broker.host, broker.port, broker.connector) as asker:
             if asker.version(CreateTopicsRequest) < 0:
                 return None
             if asker.version(DeleteTopicsRequest) < 0:
@@ -110,11 +109,11 @@ def why_unfit(broker: Broker, session: str, terms: Terms | None = None) -> str |
     return None
 
 
-def remove(broker: Broker, session: str, terms: Terms | None = None) -> list[str]:
+def remove(broker: Broker, session: str) -> list[str]:
     """Remove what a session made, and return the names or descriptions of what remains."""
     mark = made_by(session)
     try:
-        with Asker(broker.host, broker.port, terms=terms) as asker:
+        with Asker(broker.host, broker.port, broker.connector) as asker:
             cluster = asker.listing(MetadataRequest(topics=[]), ONE_LISTING)
     except FAILURES as error:
         return [f"whatever has {mark} in its name ({type(error).__name__}: {error})"]
@@ -129,12 +128,12 @@ def remove(broker: Broker, session: str, terms: Terms | None = None) -> list[str
         ("configs of groups", _group_configs, controller),
         ("topics", _topics, controller),
     ]
-    if terms and terms.login:  # first, since an ACL may lock the login out
+    if broker.connector.login:  # first, since an ACL may lock the login out
         sweeps[:0] = [("ACLs", _acls, controller), ("users", _users, controller)]
     left = []
     for what, sweep, address in sweeps:
         try:
-            with Asker(*address, terms=terms) as asker:
+            with Asker(*address, broker.connector) as asker:
                 left += _until_gone(sweep, asker, mark)
         except FAILURES as error:
             left.append(f"any {what} with {mark} in the name ({type(error).__name__}: {error})")
@@ -146,7 +145,7 @@ def _until_gone(sweep: Callable[[Asker, str], list[str]], asker: Asker, mark: st
     fewest = deadline = inf
     while found := sweep(asker, mark):
         if len(found) < fewest:  # Apache Kafka takes a while over hundreds of topics
-            fewest, deadline = len(found), time.monotonic() + asker.capped(PATIENCE_S, asker.terms)
+            fewest, deadline = len(found), time.monotonic() + asker.connector.capped(PATIENCE_S)
         elif time.monotonic() > deadline:
             break
         time.sleep(POLL_INTERVAL_S)

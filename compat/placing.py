@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import read_until
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import NotServed, Prefer
 from kbroker.wire.messages.create_topics import CreatableReplicaAssignment
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -18,25 +17,16 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import Connector, RawClient
     from kbroker.wire.messages.create_topics import CreatableTopic
 
 GROUP, TRANSACTION = 0, 1  # types of coordinator keys
 NAMES_TRIED_MAX = 1000
 
 
-def home_node() -> int | None:
-    """Return the id of that broker, or None if the cluster has no other."""
-    return RawClient.terms.home_node if RawClient.terms else None
-
-
-def is_elsewhere(node_id: int) -> bool:
-    """Return whether this is another broker than the one that raw requests go to."""
-    return home_node() not in (None, node_id)
-
-
-def placed(topic: CreatableTopic) -> CreatableTopic:
+def placed(connector: Connector, topic: CreatableTopic) -> CreatableTopic:
     """Return a topic of one replica, assigned to that broker if the cluster has several."""
-    home = home_node()
+    home = connector.home_node
     if home is not None and topic.replication_factor == 1:
         topic.assignments = [
             CreatableReplicaAssignment(partition_index=index, broker_ids=[home])
@@ -48,19 +38,19 @@ def placed(topic: CreatableTopic) -> CreatableTopic:
 
 def endpoints(broker: Broker) -> dict[int, tuple[str, int]]:
     """Return the host and port of each broker in Metadata, by node id."""
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         found = raw.ask(request_for.metadata(), Prefer(12), MetadataResponse).brokers
     return {one.node_id: (one.host, one.port) for one in found}
 
 
 def await_everywhere(broker: Broker, topic: str) -> None:
     """Wait until each broker of a larger cluster knows a new topic, since a client may ask any."""
-    if home_node() is None:
+    if broker.connector.home_node is None:
         return
     request = request_for.metadata(topic, allow_auto_topic_creation=False)
 
     def ask(host: str, port: int) -> MetadataResponse:
-        with RawClient(host, port) as raw:
+        with broker.connector.connect(host, port) as raw:
             return raw.ask(request, Prefer(12), MetadataResponse)
 
     for host, port in endpoints(broker).values():
@@ -69,9 +59,9 @@ def await_everywhere(broker: Broker, topic: str) -> None:
 
 def first_coordinated(broker: Broker, names: Iterator[str], *kinds: int) -> str:
     """Return the first name that this broker would coordinate as a key of each of these types."""
-    if home_node() is None or not kinds:
+    if broker.connector.home_node is None or not kinds:
         return next(names)
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         for name in islice(names, NAMES_TRIED_MAX):
             if all(_is_coordinator(raw, name, kind) for kind in kinds):
                 return name
@@ -84,4 +74,4 @@ def _is_coordinator(raw: RawClient, name: str, kind: int) -> bool:
         lambda: raw.ask(request, Prefer(4), FindCoordinatorResponse).coordinators[0],
         lambda found: not found.error_code,
     )
-    return not is_elsewhere(found.node_id)
+    return not raw.connector.is_elsewhere(found.node_id)

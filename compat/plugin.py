@@ -16,7 +16,7 @@ from kbroker.compat import apache
 from kbroker.compat.brokers import Address, ApacheKafka, Kbroker
 from kbroker.compat.checking import CHECKS
 from kbroker.compat.leftovers import remove
-from kbroker.compat.raw import RawClient
+from kbroker.compat.raw import Connector
 from kbroker.compat.served import NotServed
 
 if TYPE_CHECKING:
@@ -78,12 +78,16 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("filterwarnings", r"ignore::DeprecationWarning:(aio)?kafka\.")
     bootstrap = config.getoption("bootstrap")
     config.stash[SESSION] = f"{os.getpid():x}{os.urandom(2).hex()}"
-    if RawClient.terms is not None:
-        config.stash[SESSION] = RawClient.terms.guard.mark.strip("-")
+    # `kbroker compat` brings its own.
+    connector = vars(config.option).setdefault("connector", Connector(guard=None))
+    if bootstrap:
+        bootstrap.connector = connector
+    if connector.guard is not None:
+        config.stash[SESSION] = connector.guard.mark.strip("-")
     elif bootstrap or config.getoption("matrix"):
         from kbroker.compat.command.matrix import Matrix  # other sessions need none of the reports
 
-        config.pluginmanager.register(Matrix(config, uses_suite, LEFT_BEHIND))
+        config.pluginmanager.register(Matrix(config, connector, uses_suite, LEFT_BEHIND))
     if bootstrap and config.option.tbstyle == "auto":
         # The report summarizes failures. --tb=short and -rA bring the details back.
         config.option.tbstyle = "no"
@@ -96,14 +100,20 @@ def pytest_report_header(config: pytest.Config) -> list[str]:
     if not bootstrap:
         return []
     lines = [f"testing the broker at {bootstrap.bootstrap}, which is neither stopped nor restarted"]
-    if missing := missing_java():
+    if missing := missing_java(config):
         lines.append(f"not judged, as {missing} is not installed: Java's client and tools")
     return lines
 
 
-def missing_java() -> str | None:
+def connector_of(config: pytest.Config) -> Connector:
+    """Return what opens the session's raw connections. The brokers of the fixtures have it."""
+    connector: Connector = config.option.connector
+    return connector
+
+
+def missing_java(config: pytest.Config) -> str | None:
     """Return the first missing tool that Java's client needs, or None."""
-    if RawClient.terms is not None:
+    if connector_of(config).guard is not None:
         return "java"  # `kbroker compat` uses none, so its results do not depend on the machine
     tools = (
         ("java", "javac", "mvn") if "KBROKER_KAFKA_LIBS" not in os.environ else ("java", "javac")
@@ -138,7 +148,7 @@ def not_judged(item: pytest.Item) -> str | None:
     call = getattr(item, "callspec", None)
     parameters = call.params.values() if call else ()
     needs_java = item.get_closest_marker("java") or "java" in fixtures or "java" in parameters
-    missing = missing_java()
+    missing = missing_java(item.config)
     return f"needs Java: {missing} is not installed" if needs_java and missing else None
 
 
@@ -174,5 +184,5 @@ def pytest_runtest_makereport(
 def pytest_sessionfinish(session: pytest.Session) -> None:
     config = session.config
     bootstrap = config.getoption("bootstrap")
-    if bootstrap and not config.option.collectonly and RawClient.terms is None:
+    if bootstrap and not config.option.collectonly and connector_of(config).guard is None:
         config.stash[LEFT_BEHIND] = remove(bootstrap, config.stash[SESSION])

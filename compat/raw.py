@@ -1,6 +1,7 @@
 """A plain blocking connection that speaks Kafka's protocol, with kbroker.wire's messages.
 
-It retries nothing and hides nothing: what the broker answers is what a test sees.
+It retries nothing and hides nothing: what the broker answers is what a test sees. Every
+connection belongs to a `Connector`, so none can be opened without a decision about the guard.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
 from math import inf
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import TYPE_CHECKING, Self
 
 from kbroker.compat.fatal import avoiding
 from kbroker.compat.kit.frames import body_position, request_frame
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
 FRAME_BYTES_MAX = 256 << 20
 RECENT = 6  # exchanges, among which a third equal one is taken for a poll
 HISTORY_MAX = 200
+TIMEOUT_S = 60
 CLIENT_ID = "compat"
 
 
@@ -42,46 +44,64 @@ class ConnectionClosed(OSError):
     """The broker closed the connection, as it does in reaction to some requests."""
 
 
-@dataclass(frozen=True)
-class Terms:
-    """How a connection treats someone else's broker."""
+@dataclass
+class Connector:
+    """Opens the raw connections of a run, and has what they share.
 
-    guard: Guard
-    login: Login | None
-    timeout_max_s: float
+    Only a broker that the caller may damage, such as one that it started, goes without a `guard`.
+    """
+
+    guard: Guard | None
+    login: Login | None = None
+    timeout_max_s: float = inf
     # The address to connect to, by the address that the broker advertises.
     routes: Mapping[tuple[str, int], tuple[str, int]] = field(default_factory=dict)
     home_node: int | None = None  # the broker that raw requests go to, if there are several
     fatal: Sequence[Fatal] = ()
     waits: Path | None = None  # a folder in which the processes of a run share how waits ended
+    # While a test runs, this is called with the API key and version of every request.
+    noting: Callable[[int, int], None] | None = None
+    # The last request of any connection, its version and its response, for reports.
+    latest: tuple[Message, int, Message | None] | None = None
+    history: deque[tuple[Message, int, Message]] = field(
+        default_factory=lambda: deque(maxlen=HISTORY_MAX)
+    )
+
+    def connect(
+        self, host: str, port: int, timeout_s: float = TIMEOUT_S, *, login: Login | None = None
+    ) -> RawClient:
+        """Connect with `login`, or else with that of the run."""
+        return RawClient(host, port, self, timeout_s, login)
+
+    def capped(self, timeout_s: float) -> float:
+        """Return a timeout, shortened to what the run allows."""
+        return min(timeout_s, self.timeout_max_s)
+
+    def is_elsewhere(self, node_id: int) -> bool:
+        """Return whether this is another broker than the one that raw requests go to."""
+        return self.home_node not in (None, node_id)
+
+    def remember(self, exchange: tuple[Message, int, Message]) -> None:
+        """Add to the history, but only the start of a poll, which would push out all else."""
+        if list(self.history)[-RECENT:].count(exchange) < 2:
+            self.history.append(exchange)
 
 
 class RawClient:
     """One connection. `exchange` takes and gives whole frames, without their size."""
 
-    # While a test runs, this is called with the API key and version of every request.
-    noting: ClassVar[Callable[[int, int], None] | None] = None
-    # The last request of any connection, its version and its response, for reports.
-    latest: ClassVar[tuple[Message, int, Message | None] | None] = None
-    history: ClassVar[deque[tuple[Message, int, Message]]] = deque(maxlen=HISTORY_MAX)
-    # The process that runs the checks sets a default, so that no check can forget the guard.
-    terms: Terms | None = None
-
     def __init__(
         self,
         host: str,
         port: int,
-        timeout_s: float = 60,
-        *,
+        connector: Connector,
+        timeout_s: float = TIMEOUT_S,
         login: Login | None = None,
-        terms: Terms | None = None,
     ) -> None:
-        """Connect with `login`, or else with that of the terms."""
-        self.terms = terms = terms or self.terms
-        self._login = login or (terms.login if terms else None)
-        if terms is not None:
-            host, port = terms.routes.get((host, port), (host, port))
-        self._socket = socket.create_connection((host, port), self.capped(timeout_s, terms))
+        self.connector = connector
+        self._login = login or connector.login
+        host, port = connector.routes.get((host, port), (host, port))
+        self._socket = socket.create_connection((host, port), connector.capped(timeout_s))
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._correlation_id = 0
         # Requests as written and as sent, and their versions, until the response is read.
@@ -107,24 +127,18 @@ class RawClient:
     @contextmanager
     def logging_in(self) -> Iterator[None]:
         """Hide the requests of this block from tests and reports, since they hold secrets."""
-        before = self._correlation_id, RawClient.latest
+        before = self._correlation_id, self.connector.latest
         self._is_logging_in = True
         try:
             yield
         finally:
             self._is_logging_in = False
-            self._correlation_id, RawClient.latest = before
-
-    @classmethod
-    def capped(cls, timeout_s: float, terms: Terms | None = None) -> float:
-        """Return a timeout, shortened to what these terms or the default ones allow."""
-        terms = terms or cls.terms
-        return timeout_s if terms is None else min(timeout_s, terms.timeout_max_s)
+            self._correlation_id, self.connector.latest = before
 
     def screened[R: Message](self, response: R) -> R:
         """Return a response without what the guard hides."""
-        if self.terms is not None:
-            self.terms.guard.screen(response)
+        if self.connector.guard is not None:
+            self.connector.guard.screen(response)
         return response
 
     def __enter__(self) -> Self:
@@ -142,7 +156,7 @@ class RawClient:
 
     def set_timeout(self, timeout_s: float) -> None:
         """Set the timeout of later reads and writes."""
-        self._socket.settimeout(self.capped(timeout_s, self.terms))
+        self._socket.settimeout(self.connector.capped(timeout_s))
 
     @cached_property
     def served(self) -> dict[int, range]:
@@ -170,14 +184,14 @@ class RawClient:
     def send(self, request: Message, version: int | Prefer) -> int:
         """Send a request without waiting, and return its correlation id."""
         served = self.served if isinstance(version, Prefer) else {}
-        sent, version = avoiding(self.terms.fatal if self.terms else (), request, version, served)
-        noting = type(self).noting
+        sent, version = avoiding(self.connector.fatal, request, version, served)
+        noting = self.connector.noting
         self._correlation_id += 1
         if not self._is_logging_in:
             if noting is not None:
                 noting(request.API_KEY or 0, version)
             self._sent[self._correlation_id] = request, sent, version
-            RawClient.latest = sent, version, None
+            self.connector.latest = sent, version, None
         self.send_frame(request_frame(sent, version, self._correlation_id, CLIENT_ID))
         return self._correlation_id
 
@@ -187,19 +201,14 @@ class RawClient:
         """Read the next response, which must be to that request."""
         unknown = None, None, self.version_of(response, version)
         request, sent, used = self._sent.pop(correlation_id, unknown)
-        RawClient.latest = None if sent is None else (sent, used, None)
+        self.connector.latest = None if sent is None else (sent, used, None)
         frame = self.read_frame()
         position = body_position(response.API_KEY or 0, used, frame, correlation_id)
         decoded = self.screened(decode(response, used, frame, position))
-        RawClient.latest = None if sent is None else (sent, used, decoded)
-        if sent is not None and self.terms is not None:
-            self._remember((sent, used, decoded))
+        self.connector.latest = None if sent is None else (sent, used, decoded)
+        if sent is not None and self.connector.guard is not None:
+            self.connector.remember((sent, used, decoded))
         return restored(request, version, used, decoded) if isinstance(version, Prefer) else decoded
-
-    def _remember(self, exchange: tuple[Message, int, Message]) -> None:
-        """Add to the history, but only the start of a poll, which would push out all else."""
-        if list(self.history)[-RECENT:].count(exchange) < 2:
-            self.history.append(exchange)
 
     def exchange(self, frame: bytes) -> bytes:
         """Send one request frame and read one response frame."""
@@ -229,8 +238,8 @@ class RawClient:
         self._unanswered = inf
 
     def _send(self, data: bytes) -> None:
-        if self.terms is not None:
-            self.terms.guard.check(data)
+        if self.connector.guard is not None:
+            self.connector.guard.check(data)
         try:
             self._socket.sendall(data)
         except (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError) as error:
@@ -260,6 +269,6 @@ class RawClient:
             if not count:
                 raise ConnectionClosed(f"closed with {len(view)} of {size} bytes to come")
             view = view[count:]
-            if view and self.terms is not None and time.monotonic() > deadline:
+            if view and self.connector.guard is not None and time.monotonic() > deadline:
                 raise TimeoutError("the response trickles in")
         return bytes(data)

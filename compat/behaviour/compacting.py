@@ -61,7 +61,7 @@ class Topic:
 def compacted_topic(raw: RawClient, name: str, config: dict[str, str]) -> Topic:
     """Create a compacted topic. Raises NotServed if the broker refuses compaction."""
     request = request_for.create_topic(name, configs=config)
-    placed(request.topics[0])
+    placed(raw.connector, request.topics[0])
     (made,) = raw.ask(request, Prefer(7), CreateTopicsResponse).topics
     if made.error_code in REFUSED:
         raise NotServed(f"cleanup.policy=compact is refused: {made.error_message}")

@@ -9,13 +9,13 @@ import pytest
 from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.behaviour.topic_requests import make_topic
 from kbroker.compat.behaviour.transactions import TransactionalProducer
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import NotServed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import RawClient
 
     NewProducer = Callable[..., TransactionalProducer]
 
@@ -25,7 +25,7 @@ HASTY = dict.fromkeys(PAUSES, "200")
 
 @pytest.fixture
 def raw(broker: Broker) -> Iterator[RawClient]:
-    with RawClient(broker.host, broker.port) as client:
+    with broker.connect() as client:
         yield client
 
 
@@ -40,7 +40,7 @@ def cleaning_broker(request: pytest.FixtureRequest, broker: Broker) -> Iterator[
 
 @pytest.fixture
 def cleaning(cleaning_broker: Broker) -> Iterator[RawClient]:
-    with RawClient(cleaning_broker.host, cleaning_broker.port) as client:
+    with cleaning_broker.connect() as client:
         yield client
 
 
@@ -63,7 +63,7 @@ def connect(broker: Broker) -> Iterator[Callable[[], RawClient]]:
     opened: list[RawClient] = []
 
     def new() -> RawClient:
-        opened.append(RawClient(broker.host, broker.port))
+        opened.append(broker.connect())
         return opened[-1]
 
     yield new

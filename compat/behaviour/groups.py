@@ -9,8 +9,6 @@ from kbroker.compat.differential import group_requests
 from kbroker.compat.kit.request_for import NO_ID, committed_offsets
 from kbroker.compat.kit.waiting import read_until
 from kbroker.compat.patience import patience
-from kbroker.compat.placing import is_elsewhere
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import (
@@ -35,6 +33,7 @@ from .topic_requests import assert_none, is_ready
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from kbroker.compat.raw import RawClient
     from kbroker.wire.messages.find_coordinator import Coordinator
 
 RETRIABLE = {
@@ -49,12 +48,14 @@ def coordinate(raw: RawClient, group: str) -> Coordinator:
     request = FindCoordinatorRequest(coordinator_keys=[group])
 
     def signs(found: Coordinator) -> Iterator[bool]:
-        is_other = is_elsewhere(found.node_id)
-        with RawClient(found.host, found.port) if is_other else nullcontext(raw) as there:
+        is_other = raw.connector.is_elsewhere(found.node_id)
+        with (
+            raw.connector.connect(found.host, found.port) if is_other else nullcontext(raw) as there
+        ):
             is_loaded = fetch_offsets(there, group).error_code not in RETRIABLE
         yield is_loaded
 
-    with patience("coordinator") as timeout_s:
+    with patience(raw.connector, "coordinator") as timeout_s:
         return read_until(
             lambda: raw.ask(request, Prefer(6), FindCoordinatorResponse).coordinators[0],
             lambda found: not found.error_code and is_ready(signs(found)),

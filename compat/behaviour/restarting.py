@@ -70,7 +70,7 @@ def open_transaction(raw: RawClient, name: str) -> TransactionalProducer:
     one_record(raw, name)
     producer = TransactionalProducer(raw, name, 1, TRANSACTION_TIMEOUT_MS)
     assert_none(producer.send(name, b"in a transaction").error_code)
-    with patience("open transaction") as timeout_s:
+    with patience(raw.connector, "open transaction") as timeout_s:
         comes_to(lambda: ends(raw, name), (1, 2), timeout_s=timeout_s)
     return producer
 

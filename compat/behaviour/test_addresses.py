@@ -9,7 +9,6 @@ import pytest
 
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.marks import Sees
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
@@ -17,6 +16,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import Connector, RawClient
 
 # A certificate need not name the host's IP addresses.
 pytestmark = [pytest.mark.item(31), pytest.mark.marked(Sees.LOGIN)]
@@ -38,9 +38,9 @@ def _usable(address: str) -> bool:
     return True
 
 
-def assert_served(host: str, port: int) -> None:
+def assert_served(connector: Connector, host: str, port: int) -> None:
     for address in addresses(host, port):
-        with RawClient(address, port) as raw:
+        with connector.connect(address, port) as raw:
             raw.ask(MetadataRequest(topics=[]), Prefer(4), MetadataResponse)
 
 
@@ -49,7 +49,7 @@ def test_every_advertised_address_is_served(raw: RawClient) -> None:
     assert brokers
     for one in brokers:
         assert addresses(one.host, one.port), f"{one.host} has no address here"
-        assert_served(one.host, one.port)
+        assert_served(raw.connector, one.host, one.port)
 
 
 @pytest.mark.own_broker
@@ -64,6 +64,6 @@ def test_a_localhost_listener_serves_every_address_that_the_name_resolves_to(
     assert isinstance(broker, Kbroker)
     broker.start()
     try:
-        assert_served("localhost", broker.port)
+        assert_served(broker.connector, "localhost", broker.port)
     finally:
         broker.wipe()

@@ -38,13 +38,13 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.behaviour.transactions import TransactionalProducer, ends
 from kbroker.compat.kit.waiting import attempts, comes_to
 from kbroker.compat.marks import Sees
-from kbroker.compat.raw import RawClient
 from kbroker.storage.record.compression import Codec
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import RawClient
 
     Compacted = Callable[[str], Topic]
 
@@ -90,7 +90,7 @@ CASES = {
 @pytest.fixture(scope="module")
 def cleaned(cleaning_broker: Broker, unique: Callable[[str], str]) -> Compacted:
     """Write the topics of all cases, and wait. Provide a function that returns a compacted one."""
-    with RawClient(cleaning_broker.host, cleaning_broker.port) as raw:
+    with cleaning_broker.connect() as raw:
         topics: dict[str, Topic] = {}
         for case, one in CASES.items():
             topics[case] = topic = compacted_topic(raw, unique("compacted"), EAGER | one.config)

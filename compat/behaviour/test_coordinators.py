@@ -42,7 +42,9 @@ def test_old_find_coordinator_versions_find_a_transaction_coordinator(
 ) -> None:
     request = FindCoordinatorRequest(key=unique("transactional"), key_type=TRANSACTION)
     found = retried(
-        lambda: raw.ask(request, version, FindCoordinatorResponse), lambda one: one.error_code
+        raw.connector,
+        lambda: raw.ask(request, version, FindCoordinatorResponse),
+        lambda one: one.error_code,
     )
     assert_none(found.error_code)
     assert (found.host, found.port) == endpoints(broker).get(found.node_id)

@@ -135,10 +135,9 @@ def test_a_different_batch_with_the_same_sequence_is_treated_as_a_duplicate(
 @pytest.mark.item(5, 6)
 @pytest.mark.parametrize("ending", ["clean", "killed"])
 def test_the_last_batch_and_sequence_survive_a_restart(new_broker: NewBroker, ending: str) -> None:
-    from kbroker.compat.raw import RawClient
 
     broker = new_broker()
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         make_topic(raw, "window")
         before = Producer(raw, "window")
         for i in range(6):
@@ -148,7 +147,7 @@ def test_the_last_batch_and_sequence_survive_a_restart(new_broker: NewBroker, en
     else:
         broker.kill()
     broker.start()
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         from kbroker.compat.behaviour.topic_requests import await_leaders
 
         await_leaders(raw, "window", 1)

@@ -35,7 +35,6 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.differential import group_requests
 from kbroker.compat.differential.group_requests import assignment
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest
 
@@ -44,6 +43,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.brokers import Broker
     from kbroker.compat.fixtures import NewBroker
+    from kbroker.compat.raw import RawClient
 
 pytestmark = pytest.mark.item(30)
 
@@ -122,7 +122,7 @@ def hasty(new_broker: NewBroker) -> Iterator[RawClient]:
     """Connect to a new broker that keeps unused offsets for a minute."""
     settings = {"offsets.retention.check.interval.ms": "500", "offsets.retention.minutes": "1"}
     broker = new_broker(settings)
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         yield raw
 
 

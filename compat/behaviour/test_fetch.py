@@ -23,7 +23,6 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.marks import Needs
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_topics import (
@@ -37,6 +36,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(9)]
 
@@ -128,7 +128,7 @@ def test_a_produced_record_completes_a_waiting_fetch(
 
     def produce_soon() -> None:
         time.sleep(0.3)
-        with RawClient(broker.host, broker.port) as other:
+        with broker.connect() as other:
             produce(other, name, batch(b"awake"))
 
     thread = threading.Thread(target=produce_soon)

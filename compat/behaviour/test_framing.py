@@ -65,7 +65,7 @@ UNSUPPORTED = [
 def test_an_unsupported_api_or_version_closes_the_connection(
     broker: Broker, key: int, version: int
 ) -> None:
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         if version in askable(raw.served, raw.served).get(key, ()):
             pytest.skip("the broker advertises this version")
         raw.send_frame(struct.pack(">hhih6s", key, version, 1, 6, b"compat") + bytes(64))
@@ -89,7 +89,7 @@ def test_an_unsupported_api_or_version_closes_the_connection(
 )
 @pytest.mark.marked(Unsent.FRAME)
 def test_a_malformed_frame_closes_the_connection(broker: Broker, data: bytes) -> None:
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         raw.send_bytes(data)
         with pytest.raises(ConnectionClosed):
             raw.read_frame()
@@ -131,7 +131,7 @@ def test_many_produces_in_flight_are_appended_in_order(
 def test_a_request_sent_byte_by_byte_is_served(broker: Broker) -> None:
     header = struct.pack(">hhih6s", 18, 0, 3, 6, b"compat")
     data = struct.pack(">i", len(header)) + header
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         for i in range(len(data)):
             raw.send_bytes(data[i : i + 1])
             time.sleep(0.002)

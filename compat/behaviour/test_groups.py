@@ -28,7 +28,6 @@ from kbroker.compat.differential import group_requests
 from kbroker.compat.differential.group_requests import assignment, subscription
 from kbroker.compat.kit.waiting import attempts, comes_to, read_until, until
 from kbroker.compat.marks import Sees
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
@@ -45,6 +44,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.brokers import Broker
     from kbroker.compat.fixtures import NewBroker
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(22), pytest.mark.marked(Sees.GROUP_LIMITS)]
 
@@ -54,7 +54,7 @@ def test_the_first_find_coordinator_succeeds_or_fails_with_a_retriable_error(
     new_broker: NewBroker,
 ) -> None:
     broker = new_broker()
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         request = FindCoordinatorRequest(coordinator_keys=["first"])
         for _ in attempts("no coordinator is available"):
             found = raw.ask(request, Prefer(4), FindCoordinatorResponse).coordinators[0]
@@ -392,7 +392,7 @@ def test_many_groups_form_at_once(
 
     def member(group: str, number: int) -> None:
         instance = f"static-{number}" if number % 2 and has_static else None
-        with RawClient(broker.host, broker.port) as own:
+        with broker.connect() as own:
             member_id = ""
             for _ in attempts("the group does not form"):
                 joined = join(own, group_requests.join(group, member_id, instance=instance))
@@ -431,12 +431,12 @@ def test_many_groups_form_at_once(
 @pytest.mark.item(23)
 def test_a_group_survives_a_restart(new_broker: NewBroker) -> None:
     broker = new_broker()
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         coordinate(raw, "lives")
         joined = join(raw, group_requests.join("lives", session_ms=30_000))
         sync(raw, "lives", joined, {joined.member_id: assignment(b"kept")})
     broker.restart()
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         coordinate(raw, "lives")
         described = describe_group(raw, "lives")
         assert described.group_state == "Stable"

@@ -16,7 +16,6 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_for_leader_epoch import (
@@ -29,6 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.compat.fixtures import NewBroker
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(14)]
 
@@ -69,18 +69,18 @@ def test_offset_for_leader_epoch_refuses_future_epochs_and_unknown_topics(
 
 def test_a_past_leader_epoch_returns_its_end_offset(new_broker: NewBroker) -> None:
     broker = new_broker()
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         make_topic(raw, "epochs")
         produce(raw, "epochs", batch(b"a", b"b"))
     epochs = [0]
     for _ in range(2):
         broker.restart()
-        with RawClient(broker.host, broker.port) as raw:
+        with broker.connect() as raw:
             await_leaders(raw, "epochs", 1)
             epochs.append(describe(raw, "epochs").partitions[0].leader_epoch)
             produce(raw, "epochs", batch(b"a", b"b"))
     assert epochs == sorted(set(epochs)), "each start of the leader is an epoch of its own"
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         assert end_of(raw, "epochs", epochs[0]) == (0, epochs[0], 2)
         assert end_of(raw, "epochs", epochs[1]) == (0, epochs[1], 4)
         assert end_of(raw, "epochs", epochs[2]) == (0, epochs[2], 6)

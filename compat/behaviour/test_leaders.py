@@ -23,7 +23,6 @@ from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.placing import endpoints
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import CreateTopicsResponse
@@ -34,6 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import RawClient
 
     Endpoints = dict[int, tuple[str, int]]
 
@@ -77,9 +77,13 @@ def leader(raw: RawClient, topic: str) -> tuple[int, int]:
 
 
 @pytest.fixture
-def other(brokers: Endpoints, topic: str, leader: tuple[int, int]) -> Iterator[RawClient]:
+def other(
+    raw: RawClient, brokers: Endpoints, topic: str, leader: tuple[int, int]
+) -> Iterator[RawClient]:
     """Connect to a broker that is not the leader, once it knows the topic."""
-    with RawClient(*next(brokers[one] for one in brokers if one != leader[0])) as client:
+    with raw.connector.connect(
+        *next(brokers[one] for one in brokers if one != leader[0])
+    ) as client:
         refused = ErrorCode.NOT_LEADER_OR_FOLLOWER
         comes_to(lambda: ErrorCode(list_offset(client, topic, LATEST).error_code), refused)
         yield client
@@ -115,6 +119,8 @@ def test_a_broker_that_is_not_a_groups_coordinator_refuses_it(
     raw: RawClient, brokers: Endpoints, unique: Callable[[str], str]
 ) -> None:
     coordinator = coordinate(raw, group := unique("group")).node_id
-    with RawClient(*next(brokers[one] for one in brokers if one != coordinator)) as other:
+    with raw.connector.connect(
+        *next(brokers[one] for one in brokers if one != coordinator)
+    ) as other:
         assert_error(heartbeat(other, group, "m", 1), ErrorCode.NOT_COORDINATOR)
         assert_error(fetch_offsets(other, group).error_code, ErrorCode.NOT_COORDINATOR)

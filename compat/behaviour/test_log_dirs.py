@@ -20,7 +20,6 @@ from kbroker.compat.behaviour.log_dirs import (
 from kbroker.compat.behaviour.topic_requests import make_topic
 from kbroker.compat.brokers import ApacheKafka, BrokerProcess, Kbroker
 from kbroker.compat.kit.waiting import until
-from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
@@ -48,7 +47,7 @@ def two(
 def test_moving_a_partition_between_log_directories_keeps_its_offsets_and_leader(
     two: TwoDirectories,
 ) -> None:
-    with RawClient(two.broker.host, two.broker.port) as raw:
+    with two.broker.connect() as raw:
         make_topic(raw, "moves", 2)
         for offset in range(20):
             assert produce_one(raw, "moves", 0) == (ErrorCode.NONE, offset)
@@ -68,7 +67,7 @@ def test_moving_a_partition_between_log_directories_keeps_its_offsets_and_leader
 
 @pytest.mark.full
 def test_a_failed_log_directory_takes_only_its_own_partitions_offline(two: TwoDirectories) -> None:
-    with RawClient(two.broker.host, two.broker.port) as raw:
+    with two.broker.connect() as raw:
         make_topic(raw, "fails", 2)
         for index in range(2):
             assert produce_one(raw, "fails", index) == (ErrorCode.NONE, 0)
@@ -82,7 +81,7 @@ def test_a_failed_log_directory_takes_only_its_own_partitions_offline(two: TwoDi
         assert alter(raw, two.second, "fails", kept) is ErrorCode.KAFKA_STORAGE_ERROR
         assert alter(raw, two.first, "fails", gone) is ErrorCode.KAFKA_STORAGE_ERROR
     two.broker.restart()
-    with RawClient(two.broker.host, two.broker.port) as raw:
+    with two.broker.connect() as raw:
         until(lambda: leader_and_offline(raw, "fails", kept)[1] == 1)
         time.sleep(1)
         assert leader_and_offline(raw, "fails", gone) == (ErrorCode.LEADER_NOT_AVAILABLE, -1, [1])
@@ -94,6 +93,6 @@ def test_a_failed_log_directory_takes_only_its_own_partitions_offline(two: TwoDi
     two.broker.stop()
     two.give_second_back()
     two.broker.start()
-    with RawClient(two.broker.host, two.broker.port) as raw:
+    with two.broker.connect() as raw:
         until(lambda: leader_and_offline(raw, "fails", gone)[1] == 1)
         until(lambda: produce_one(raw, "fails", gone) == (ErrorCode.NONE, 1))

@@ -43,7 +43,7 @@ def given() -> login.Login:
 
 def last_response(broker: Broker, user: login.Login, version: int = 1) -> Any:
     """Try a login on a new connection, and return its last response."""
-    with RawClient(broker.host, broker.port, login=user.without_sasl()) as raw:
+    with broker.connector.connect(broker.host, broker.port, login=user.without_sasl()) as raw:
         return log_in(raw, user, version)
 
 
@@ -95,7 +95,7 @@ def test_a_login_succeeds_in_each_version_of_sasl_authenticate(
 @pytest.fixture
 def stranger(given: login.Login, broker: Broker) -> Iterator[RawClient]:
     """Provide a connection that has not logged in."""
-    with RawClient(broker.host, broker.port, login=given.without_sasl()) as raw:
+    with broker.connector.connect(broker.host, broker.port, login=given.without_sasl()) as raw:
         yield raw
 
 
@@ -137,8 +137,13 @@ def test_an_unknown_user_cannot_log_in(
 def test_a_wrong_password_is_refused(
     given: login.Login, broker: Broker, unique: Callable[[str], str]
 ) -> None:
-    may_be_locked = given.user and RawClient.terms and RawClient.terms.guard.is_disposable
-    user = given if may_be_locked else create_user(broker.host, broker.port, unique("user"))
+    guard = broker.connector.guard
+    may_be_locked = given.user and guard and guard.is_disposable
+    user = (
+        given
+        if may_be_locked
+        else create_user(broker.connector, broker.host, broker.port, unique("user"))
+    )
     wrong = user.as_user(user.user, unique("password"), user.mechanism)
     assert_error(last_response(broker, wrong).error_code, ErrorCode.SASL_AUTHENTICATION_FAILED)
 
@@ -150,7 +155,7 @@ def test_a_connection_is_not_served_after_a_wrong_scram_proof(
 ) -> None:
     """The broker cannot count on the client to give up."""
     require(stranger, SaslHandshakeRequest, handshake, last=handshake)
-    user = create_user(broker.host, broker.port, unique("user"))
+    user = create_user(broker.connector, broker.host, broker.port, unique("user"))
     wrong = user.as_user(user.user, unique("password"), user.mechanism)
     with suppress(login.LoginFailed, ConnectionClosed):
         log_in(stranger, wrong, 0 if handshake else None)
@@ -161,6 +166,6 @@ def test_a_connection_is_not_served_after_a_wrong_scram_proof(
 def test_a_new_user_can_log_in_until_it_is_removed(
     broker: Broker, raw: RawClient, unique: Callable[[str], str]
 ) -> None:
-    user = create_user(broker.host, broker.port, unique("user"))
+    user = create_user(broker.connector, broker.host, broker.port, unique("user"))
     assert delete_users(raw, lambda name: name == user.user) == [user.user]
     until(lambda: last_response(broker, user).error_code, "the removed user can still log in")

@@ -21,7 +21,6 @@ from kbroker.compat.differential.group_requests import assignment
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.marks import Needs, Sees
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
@@ -42,6 +41,8 @@ from kbroker.wire.messages.offset_fetch import (
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(16)]
 
@@ -220,7 +221,7 @@ def test_a_group_with_an_empty_id_can_commit_offsets_and_be_deleted(
     raw: RawClient, topic: str
 ) -> None:
     found = coordinate(raw, "")
-    with RawClient(found.host, found.port) as raw:
+    with raw.connector.connect(found.host, found.port) as raw:
         assert_none(commit(raw, "", topic, 3))
         assert committed(raw, "", topic)[0][0] == 3
         response = raw.ask(DeleteGroupsRequest(groups_names=[""]), Prefer(2), DeleteGroupsResponse)

@@ -200,7 +200,7 @@ def test_a_produce_with_acks_0_is_appended_without_a_response(raw: RawClient, to
 
 @pytest.mark.shows("Produce.acks")
 def test_an_error_with_acks_0_closes_the_connection(broker: Broker, topic: str) -> None:
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         damaged = bytearray(batch(b"value"))
         damaged[-1] ^= 0xFF
         raw.send(request_for.produce(topic, bytes(damaged), acks=0), PRODUCE_VERSION)

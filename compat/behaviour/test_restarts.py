@@ -32,13 +32,13 @@ from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import attempts, comes_to
 from kbroker.compat.marks import Needs, Sees
 from kbroker.compat.patience import patience
-from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import RawClient
 
     Restartable = tuple[Broker, Callable[[str], None]]
 
@@ -58,7 +58,7 @@ class Restarted:
     def prepared[T](self, preparation: Callable[[RawClient, str], T]) -> tuple[str, T]:
         name, result = self.results[preparation]
         if isinstance(result, BaseException):
-            RawClient.latest = self.last_exchanges[preparation]
+            self.broker.connector.latest = self.last_exchanges[preparation]
             raise result
         return name, result
 
@@ -70,7 +70,7 @@ class Restarted:
 
     def end_offset(self, topic: str) -> int | None:
         """Return a topic's latest offset, or None if it is gone. Waits only while it is loading."""
-        with RawClient(self.broker.host, self.broker.port) as raw, patience("leader") as timeout_s:
+        with self.broker.connect() as raw, patience(raw.connector, "leader") as timeout_s:
             for attempt in attempts("the topic has no leader", timeout_s=timeout_s):
                 if describe(raw, topic).error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                     break
@@ -105,11 +105,11 @@ def restarted(
     for preparation in before.PREPARATIONS:
         name = unique("both")
         try:
-            with RawClient(broker.host, broker.port) as raw:
+            with broker.connect() as raw:
                 state.results[preparation] = name, preparation(raw, name)
         except (Exception, pytest.skip.Exception, pytest.fail.Exception) as error:
             state.results[preparation] = name, error  # its own test raises it
-            state.last_exchanges[preparation] = RawClient.latest
+            state.last_exchanges[preparation] = broker.connector.latest
     oldest, _ = state.prepared(before.one_record)
     restart(request.param)
     state.keeps_data = (state.end_offset(oldest) or 0) > 0
@@ -120,7 +120,7 @@ def restarted(
 def raw(restarted: Restarted) -> Iterator[RawClient]:
     if not restarted.keeps_data:
         pytest.skip("the broker keeps no data across this restart")
-    with RawClient(restarted.broker.host, restarted.broker.port) as client:
+    with restarted.broker.connect() as client:
         yield client
 
 
@@ -131,7 +131,7 @@ def committed(raw: RawClient, name: str) -> tuple[int, str | None]:
 
 
 def test_the_broker_keeps_data_across_a_restart(restarted: Restarted) -> None:
-    RawClient.latest = None  # the report should rank the loss, and not the last poll's error
+    restarted.broker.connector.latest = None  # so that the report ranks the loss, not the last poll
     records_kept = int(restarted.keeps_data)
     assert records_kept == 1, "even the oldest topic is gone or empty"
 

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.behaviour.topic_requests import FETCH_VERSION, assert_none, make_topic
-from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (
     FetchPartition,
@@ -27,6 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.compat.fixtures import NewBroker
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.full, pytest.mark.item(10)]
 
@@ -94,7 +94,7 @@ def sessions(new_broker: NewBroker, request: pytest.FixtureRequest) -> Iterator[
     """Start a broker with as many session slots as the test's parameter says."""
     slots = request.param
     broker = new_broker({"max.incremental.fetch.session.cache.slots": str(slots)})
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         yield Sessions(raw, make_topic(raw, "sessions", PARTITIONS))
 
 

@@ -17,7 +17,6 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.differential import group_requests
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
@@ -38,7 +37,7 @@ def test_broker_settings_give_the_node_id_and_the_defaults_of_auto_created_topic
             "compression.type": "gzip",
         }
     )
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         request = request_for.metadata("auto")
         raw.ask(request, 12, MetadataResponse)
         await_leaders(raw, "auto", 3)
@@ -51,7 +50,7 @@ def test_broker_settings_give_the_node_id_and_the_defaults_of_auto_created_topic
 
 def test_metadata_creates_no_topic_when_auto_creation_is_disabled(new_broker: NewBroker) -> None:
     broker = new_broker({"auto.create.topics.enable": "false"})
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         request = request_for.metadata("never")
         for _ in range(2):
             (topic,) = raw.ask(request, 12, MetadataResponse).topics
@@ -63,7 +62,7 @@ def test_the_configured_group_session_timeout_bounds_are_enforced(new_broker: Ne
     broker = new_broker(
         {"group.min.session.timeout.ms": "100", "group.max.session.timeout.ms": "5000"}
     )
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         coordinate(raw, "g")
         # No shorter, because the session begins with the first of the two join requests.
         assert_none(join(raw, group_requests.join("g", session_ms=5000)).error_code)
@@ -74,7 +73,7 @@ def test_the_configured_group_session_timeout_bounds_are_enforced(new_broker: Ne
 
 def test_the_first_rebalance_waits_for_more_members(new_broker: NewBroker) -> None:
     broker = new_broker({"group.initial.rebalance.delay.ms": "1500"})
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         coordinate(raw, "g")
         started = time.monotonic()
         assert_none(join(raw, group_requests.join("g")).error_code)
@@ -83,14 +82,14 @@ def test_the_first_rebalance_waits_for_more_members(new_broker: NewBroker) -> No
 
 def test_metadata_returns_the_advertised_listener(new_broker: NewBroker) -> None:
     broker = new_broker({"advertised.listeners": "PLAINTEXT://kafka.example:4711"})
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         (node,) = raw.ask(MetadataRequest(topics=[]), 12, MetadataResponse).brokers
         assert (node.host, node.port) == ("kafka.example", 4711)
 
 
 def test_the_offsets_topic_has_the_configured_number_of_partitions(new_broker: NewBroker) -> None:
     broker = new_broker({"offsets.topic.num.partitions": "2"})
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         coordinate(raw, "g")
         topic = describe(raw, "__consumer_offsets")
         assert (len(topic.partitions), topic.is_internal) == (2, True)

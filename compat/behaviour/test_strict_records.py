@@ -9,7 +9,6 @@ import pytest
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.marks import Unsent
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.storage.record.builder import encode_batch
 from kbroker.storage.record.compression import Codec
@@ -54,7 +53,7 @@ def produce(broker: Broker, topic: str, second: bytes, codec: Codec) -> str:
         base_sequence=-1,
         record_count=2,
     )
-    with RawClient(broker.host, broker.port) as client:
+    with broker.connect() as client:
         request = request_for.produce(topic, bytes(batch), timeout_ms=30_000)
         response = client.ask(request, Prefer(9), ProduceResponse)
     return ErrorCode(response.responses[0].partition_responses[0].error_code).name

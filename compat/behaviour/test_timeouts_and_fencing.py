@@ -73,7 +73,7 @@ def assert_fenced(producer: TransactionalProducer, topic: str, group: str) -> No
         assert_error(producer.add_group(group, version=version), old if version < 2 else new)
     # Without KIP-890, a commit after InitProducerId could leave a hanging transaction.
     commit = producer.commit_request(group, topic, {}, metadata="")
-    is_safe = raw.terms is None or raw.terms.guard.allows(commit)
+    is_safe = raw.connector.guard is None or raw.connector.guard.allows(commit)
     for version in served_versions(raw, TxnOffsetCommitRequest, last=5) if is_safe else ():
         assert_error(producer.txn_offset_commit(group, topic, 1, version=version), old)
     for version in served_versions(raw, EndTxnRequest, last=BUMPING_END_VERSION - 1):

@@ -19,7 +19,7 @@ from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.marks import Needs, Sees
-from kbroker.compat.placing import endpoints, is_elsewhere
+from kbroker.compat.placing import endpoints
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
@@ -336,7 +336,7 @@ def test_every_metadata_version_describes_the_requested_topics(
     response = raw.ask(request, version, MetadataResponse)
     nodes = endpoints(broker)
     assert {one.node_id: (one.host, one.port) for one in response.brokers} == nodes
-    (home,) = (one for one in nodes if not is_elsewhere(one))
+    (home,) = (one for one in nodes if not raw.connector.is_elsewhere(one))
     found = {topic.name: topic for topic in response.topics}
     assert found[name].topic_id == (topic_id if version >= 10 else ZERO_UUID)
     assert [

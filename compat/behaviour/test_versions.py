@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.behaviour.release import versions
-from kbroker.compat.raw import CLIENT_ID, ConnectionClosed, RawClient
+from kbroker.compat.raw import CLIENT_ID, ConnectionClosed
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ProtocolError
@@ -46,7 +46,7 @@ def test_every_advertised_version_of_common_apis_returns_a_well_formed_response(
     """Each response is decoded to its last byte. Each request has a connection of its own."""
     wrong = []
     asked = {**ASKED, ApiKey.HEARTBEAT: {"group_id": unique("nobody")}}
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         found = raw.ask(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys
     for one in found:
         if one.api_key not in asked:
@@ -59,7 +59,7 @@ def test_every_advertised_version_of_common_apis_returns_a_well_formed_response(
             for name, value in asked[one.api_key].items():
                 setattr(request, name, value)
             header = request_header(one.api_key, version, 3, CLIENT_ID)
-            with RawClient(broker.host, broker.port) as raw:
+            with broker.connect() as raw:
                 try:
                     frame = raw.exchange(header + encode(request, version))
                     answered, position = parse_response_header(one.api_key, version, frame)
@@ -73,7 +73,7 @@ def test_every_advertised_version_of_common_apis_returns_a_well_formed_response(
 
 
 def test_advertised_api_keys_are_unique_and_have_valid_version_ranges(broker: Broker) -> None:
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         found = raw.ask(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys
     keys = [one.api_key for one in found]
     assert ApiVersionsRequest.API_KEY in keys

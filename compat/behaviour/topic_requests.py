@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts
-from kbroker.compat.placing import is_elsewhere, placed
+from kbroker.compat.placing import placed
 from kbroker.compat.served import BLIND_WAIT_S, NotServed, Prefer, require_configs
 from kbroker.storage.record.batch import HEADER, BatchHeader, Record, records
 from kbroker.wire.codes import ResourceType
@@ -61,7 +61,7 @@ def make_topic(raw: RawClient, name: str, partitions: int = 1, **config: str) ->
     """Create a topic, wait for its leaders and return its id. Config keys have _ for dots."""
     configs = {key.replace("_", "."): value for key, value in config.items()}
     request = request_for.create_topic(name, partitions, configs=configs)
-    placed(request.topics[0])
+    placed(raw.connector, request.topics[0])
     made = raw.ask(request, Prefer(7), CreateTopicsResponse).topics[0]
     require_configs(config, made.error_code)
     assert_none(made.error_code)
@@ -104,7 +104,7 @@ def describe(raw: RawClient, name: str) -> MetadataResponseTopic:
 def broker_setting(raw: RawClient, key: str) -> str | None:
     """Return a config of the broker that raw requests go to, or None if it does not tell."""
     brokers = raw.ask(request_for.metadata(), Prefer(12), MetadataResponse).brokers
-    node_id = next(one.node_id for one in brokers if not is_elsewhere(one.node_id))
+    node_id = next(one.node_id for one in brokers if not raw.connector.is_elsewhere(one.node_id))
     wanted = DescribeConfigsResource(ResourceType.BROKER, str(node_id), [key])
     with suppress(NotServed, ProtocolError):
         response = raw.ask(DescribeConfigsRequest([wanted]), Prefer(4), DescribeConfigsResponse)

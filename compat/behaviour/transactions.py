@@ -39,7 +39,7 @@ from .topic_requests import (
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.compat.raw import RawClient
+    from kbroker.compat.raw import Connector, RawClient
     from kbroker.wire.messages.produce import PartitionProduceResponse
 
 
@@ -52,9 +52,11 @@ IMPLICIT_COMMIT_VERSION = 5
 RETRIABLE = groups.RETRIABLE | {ErrorCode.CONCURRENT_TRANSACTIONS}
 
 
-def retried[R](ask: Callable[[], R], code: Callable[[R], int], wait: str = "transactions") -> R:
+def retried[R](
+    connector: Connector, ask: Callable[[], R], code: Callable[[R], int], wait: str = "transactions"
+) -> R:
     """Repeat a request until its error is not one that clients retry, and return the response."""
-    with patience(wait, RETRIED_S) as timeout_s:
+    with patience(connector, wait, RETRIED_S) as timeout_s:
         return read_until(ask, lambda answer: code(answer) not in RETRIABLE, timeout_s=timeout_s)
 
 
@@ -62,6 +64,7 @@ def coordinate_transactions(raw: RawClient, transactional_id: str) -> None:
     """Wait until the transactional id has a coordinator."""
     request = TransactionalState(transactional_id).find_request()
     found = retried(
+        raw.connector,
         lambda: raw.ask(request, Prefer(4), FindCoordinatorResponse).coordinators[0],
         lambda one: one.error_code,
         "transaction coordinator",  # a broker may name one that never loads
@@ -80,7 +83,9 @@ def init_producer_id(
     """Send InitProducerId with retries. `producer` is the current (id, epoch)."""
     request = TransactionalState(transactional_id).init_request(timeout_ms, producer)
     return retried(
-        lambda: raw.ask(request, version, InitProducerIdResponse), lambda one: one.error_code
+        raw.connector,
+        lambda: raw.ask(request, version, InitProducerIdResponse),
+        lambda one: one.error_code,
     )
 
 
@@ -160,6 +165,7 @@ class TransactionalProducer(TransactionalState):
         self.is_open = True
         records = self.batch(*values, sequence=sequence)
         return retried(
+            self.raw.connector,
             lambda: produce(
                 self.raw,
                 topic,
@@ -176,6 +182,7 @@ class TransactionalProducer(TransactionalState):
         self.is_open = True
         request = self.add_request(BROKERS_ADD_VERSION - 1, {topic: partitions})
         answer = retried(
+            self.raw.connector,
             lambda: (
                 self.raw.ask(request, version, AddPartitionsToTxnResponse)
                 .results_by_topic_v3_and_below[0]
@@ -192,7 +199,9 @@ class TransactionalProducer(TransactionalState):
         self.is_open = True
         request = self.add_group_request(group)
         return retried(
-            lambda: self.raw.ask(request, version, AddOffsetsToTxnResponse).error_code, int
+            self.raw.connector,
+            lambda: self.raw.ask(request, version, AddOffsetsToTxnResponse).error_code,
+            int,
         )
 
     def commit_offset(
@@ -224,6 +233,7 @@ class TransactionalProducer(TransactionalState):
         self.is_open = True
         request = self.commit_request(group, topic, {partition: offset}, metadata=metadata)
         return retried(
+            self.raw.connector,
             lambda: (
                 self.raw.ask(request, version, TxnOffsetCommitResponse)
                 .topics[0]
@@ -245,7 +255,9 @@ class TransactionalProducer(TransactionalState):
             version = self.version_for(BUMPING_END_VERSION)
         request = self.end_request(committed=committed)
         answer = retried(
-            lambda: self.raw.ask(request, version, EndTxnResponse), lambda one: one.error_code
+            self.raw.connector,
+            lambda: self.raw.ask(request, version, EndTxnResponse),
+            lambda one: one.error_code,
         )
         if not answer.error_code:
             self.is_open = False

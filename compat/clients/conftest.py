@@ -15,6 +15,7 @@ from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.patience import patience
 from kbroker.compat.placing import await_everywhere
 from kbroker.compat.plugin import missing_java
+from kbroker.compat.raw import Connector
 from kbroker.compat.reports.items import CLIENTS
 
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ def clients(request: pytest.FixtureRequest) -> dict[str, StockClient]:
     from kbroker.compat.clients.librdkafka import Librdkafka
 
     found: list[StockClient] = [KafkaPython(), Aiokafka(), Librdkafka()]
-    if not (request.config.getoption("bootstrap") and missing_java()):
+    if not (request.config.getoption("bootstrap") and missing_java(request.config)):
         found.append(request.getfixturevalue("java"))
     return {client.name: client for client in found}
 
@@ -57,23 +58,33 @@ def new_topic(broker: Broker, unique: Callable[[str], str]) -> Callable[..., str
     """`new_topic(partitions, **config)` makes a topic and gives its name; config keys have _."""
 
     def create(partitions: int = 1, **config: str) -> str:
-        name = create_topic(broker.bootstrap, unique("topic"), partitions, **config)
+        name = create_topic(
+            broker.bootstrap, unique("topic"), partitions, connector=broker.connector, **config
+        )
         await_everywhere(broker, name)
         return name
 
     return create
 
 
-def create_topic(bootstrap: str, name: str, partitions: int = 1, **config: str) -> str:
+def create_topic(
+    bootstrap: str,
+    name: str,
+    partitions: int = 1,
+    *,
+    connector: Connector | None = None,
+    **config: str,
+) -> str:
     """Create a topic and return its name; config keys have _ for Kafka's dots.
 
     Apache Kafka answers before the partitions have their leaders: a client that sends several
-    batches at once would see the first of them refused and the next ones taken.
+    batches at once would see the first of them refused and the next ones taken. `connector`
+    limits the wait on someone else's broker.
     """
     settings = {key.replace("_", "."): value for key, value in config.items()}
     admin = AdminClient({**login.for_librdkafka(bootstrap), "log_level": 0})
     topic = NewTopic(name, partitions, 1, config=settings)
-    with patience("librdkafka's topic") as timeout_s:
+    with patience(connector or Connector(guard=None), "librdkafka's topic") as timeout_s:
         admin.create_topics([topic], operation_timeout=30)[name].result(timeout_s)
     newest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
     latest = {TopicPartition(name, index): newest for index in range(partitions)}

@@ -31,7 +31,9 @@ def written(
     topics: dict[tuple[str, str], list[Record]] = {}
     for name, client in clients.items():
         for codec in client.codecs:
-            topic = create_topic(broker.bootstrap, unique(f"{name}-{codec}"), PARTITIONS)
+            topic = create_topic(
+                broker.bootstrap, unique(f"{name}-{codec}"), PARTITIONS, connector=broker.connector
+            )
             records = sample_records(
                 PARTITIONS,
                 all_null=client.sends_all_null,

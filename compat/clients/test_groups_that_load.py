@@ -13,7 +13,6 @@ from kbroker.broker.coordinators.group.records import CommittedOffset, OffsetSto
 from kbroker.compat.clients.records import Record
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts
-from kbroker.compat.raw import RawClient
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.loader.log_loader import open_log
@@ -118,7 +117,7 @@ def ask(broker: BrokerProcess) -> int:
     """Send one OffsetFetch and return the group's error code."""
     from kbroker.compat.behaviour.groups import coordinate
 
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         request = request_for.committed_offsets(GROUP)
         if not (broker.data / "__consumer_offsets-0").exists():
             coordinate(raw, GROUP)

@@ -25,7 +25,7 @@ def stamped(
     """Create a partition whose records, in several compressed batches, are 10 ms apart."""
     from kbroker.compat.clients.conftest import create_topic
 
-    topic = create_topic(broker.bootstrap, unique("stamped"))
+    topic = create_topic(broker.bootstrap, unique("stamped"), connector=broker.connector)
     records = sample_records(1)
     codec = "lz4" if all("lz4" in each.codecs for each in clients.values()) else "gzip"
     for start in range(0, len(records), 7):

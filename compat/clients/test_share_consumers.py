@@ -23,7 +23,7 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.checking import CHECKS
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.raw import RawClient
+from kbroker.compat.raw import Connector
 from kbroker.compat.tool_process import run_tool
 from kbroker.storage.record.batch import records
 from kbroker.wire.messages.share_fetch import ShareFetchRequest
@@ -84,7 +84,7 @@ def test_java_share_consumers_finish_a_topic_and_kafkas_tools_manage_their_group
             "share-groups", "--bootstrap-server", broker.bootstrap, "--group", group, *words
         )
 
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         coordinate(raw, group)
         configure(
             raw, group, {"share.assignment.interval.ms": "0", "share.auto.offset.reset": "earliest"}
@@ -131,7 +131,7 @@ def test_a_share_group_continues_as_leadership_moves_across_three_nodes(java_cla
     }
     with testing.cluster(3, ["jobs"], settings, check=CHECKS.is_on) as kafka:
         host, port = kafka.bootstrap.split(",")[0].split(":")
-        with RawClient(host, int(port)) as raw:
+        with Connector(guard=None).connect(host, int(port)) as raw:
             configure(raw, "g", {"share.auto.offset.reset": "earliest", **queue_config("dlq.jobs")})
         for node in (1, 2, 3):
             kafka.move_leader("jobs", 0, to=node)

@@ -17,7 +17,7 @@ from kbroker.compat.differential.recording import recorded
 from kbroker.compat.differential.run import new_seed
 from kbroker.compat.guard import Guard
 from kbroker.compat.kit.ports import free_ports
-from kbroker.compat.raw import Terms
+from kbroker.compat.raw import Connector
 from kbroker.compat.reports import SUFFIXES, conclude
 from kbroker.compat.reports.areas import AREAS
 from kbroker.compat.reports.baseline import BaselineError, read_baseline
@@ -156,8 +156,9 @@ def _check(rounds: Rounds, plan: RunPlan, start_command: str | None, reports: li
             rounds.run_round(plan)
         else:
             host, port = rounds.addresses[0]
-            terms = Terms(Guard(""), login.chosen(), plan.request_timeout_s)
-            broker = StartedBroker(start_command, Address(port, host), plan.folder, terms)
+            connector = Connector(Guard(""), login.chosen(), plan.request_timeout_s)
+            address = Address(port, host).through(connector)
+            broker = StartedBroker(start_command, address, plan.folder)
             StartedRun(rounds, broker).run(plan)
     except RunEnded as error:
         run.ended = str(error)

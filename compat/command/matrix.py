@@ -20,6 +20,8 @@ from .pytest_checks import Observer
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator
 
+    from kbroker.compat.raw import Connector
+
 
 class Matrix:
     """A pytest plugin that reports on the tests for which `is_reported` returns True.
@@ -30,6 +32,7 @@ class Matrix:
     def __init__(
         self,
         config: pytest.Config,
+        connector: Connector,
         is_reported: Callable[[pytest.Item], bool],
         left_behind: pytest.StashKey[list[str]],
     ) -> None:
@@ -54,7 +57,7 @@ class Matrix:
         self._asked: set[tuple[int, int]] = set()
         self._failure = ""
         self._summary = ""
-        config.pluginmanager.register(Observer(self._observed.append))
+        config.pluginmanager.register(Observer(connector, self._observed.append))
 
     # Outermost, so that the observer and pytest's handling of xfail have seen the report.
     @pytest.hookimpl(wrapper=True, tryfirst=True)

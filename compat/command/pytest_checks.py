@@ -14,7 +14,6 @@ import pytest
 from kbroker.compat.fatal import FatalRequest
 from kbroker.compat.kit.waiting import WaitTimeout
 from kbroker.compat.marks import Timed
-from kbroker.compat.raw import RawClient
 from kbroker.compat.reports.areas import area_of_test
 from kbroker.compat.reports.circumstances import leaves
 from kbroker.compat.reports.history import History
@@ -36,6 +35,7 @@ from kbroker.wire.errors import ErrorCode
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator
 
+    from kbroker.compat.raw import Connector
     from kbroker.compat.tree import Tree
 
 COMMAND = Path(__file__).resolve().parent
@@ -65,7 +65,8 @@ def planned_check(nodeid: str, reason: str = "") -> Check:
 class Observer:
     """A pytest plugin that calls `on_check` once for each test, after its teardown."""
 
-    def __init__(self, on_check: Callable[[Check], None]) -> None:
+    def __init__(self, connector: Connector, on_check: Callable[[Check], None]) -> None:
+        self._connector = connector
         self._on_check = on_check
         self._check: Check | None = None
         self._compared: Field | None = None
@@ -76,8 +77,8 @@ class Observer:
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_logstart(self, nodeid: str) -> None:
         self._check, self._began = planned_check(nodeid), time.monotonic()
-        self._compared = RawClient.latest = None
-        RawClient.history.clear()
+        self._compared = self._connector.latest = None
+        self._connector.history.clear()
 
     def pytest_assertrepr_compare(self, op: str, left: object, right: object) -> None:
         expected = _text(right) if op in ("==", "is") else f"{op} {_text(right)}"
@@ -131,8 +132,9 @@ class Observer:
         exchange: dict[str, Any] = {}
         assert self._check is not None
         # In a stock client's test, raw requests only prepare.
-        if RawClient.latest is not None and (is_preparation or self._check.area != "clients"):
-            request, version, response = RawClient.latest
+        latest = self._connector.latest
+        if latest is not None and (is_preparation or self._check.area != "clients"):
+            request, version, response = latest
             exchange = {
                 "api": API_TABLE[request.API_KEY or 0].name,
                 "version": version,
@@ -163,7 +165,7 @@ class Observer:
             function=next((e.name for e in own[::-1] if Path(e.path).name != "waiting.py"), ""),
             marks=frozenset([Timed.FAILURE] * is_timed),
             is_preparation=is_preparation,
-            before=History(_history()).before(exchange.get("request")),
+            before=History(_history(self._connector)).before(exchange.get("request")),
             during=(self._began, time.monotonic()),
             **exchange,
         )
@@ -184,10 +186,10 @@ def _reported(error: BaseException, text: str) -> str:
     return next((word for word in words if word in ErrorCode.__members__), "")
 
 
-def _history() -> Iterator[Exchange]:
+def _history(connector: Connector) -> Iterator[Exchange]:
     """Yield the raw requests of the running test before the last, with their responses."""
-    earlier = list(RawClient.history)
-    for request, version, response in earlier[:-1] if RawClient.latest in earlier[-1:] else earlier:
+    earlier = list(connector.history)
+    for request, version, response in earlier[:-1] if connector.latest in earlier[-1:] else earlier:
         api = API_TABLE[request.API_KEY or 0].name
         yield Exchange(api, version, tree_of(request, version), tree_of(response, version))
 

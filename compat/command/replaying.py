@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
     from kbroker.compat.differential.scenario_runner import Observations
     from kbroker.compat.differential.scenarios import Scenario
+    from kbroker.compat.raw import Connector
     from kbroker.compat.reports.results import Check
 
     from .plan import Job, RunPlan
@@ -34,8 +35,9 @@ if TYPE_CHECKING:
 class Replays:
     """The scenarios that have a selected check."""
 
-    def __init__(self, plan: RunPlan, release: Release) -> None:
+    def __init__(self, plan: RunPlan, connector: Connector, release: Release) -> None:
         self._plan = plan
+        self._connector = connector
         self._recording = read(recorded(release))
         self._recording.scenarios |= secured_recordings(release)
         self.doubts = Doubts(plan, self._recording)
@@ -83,7 +85,7 @@ class Replays:
         versions = askable(self._recording.served, target.served)
         reason = self.doubts.against(scenario.marks)
         if scenario.name.startswith(SECURED):
-            reason = why_not_runnable(scenario, target)
+            reason = why_not_runnable(scenario, target, self._connector)
         if scenario.alone and not plan.is_disposable:
             reason = f"{DISPOSABLE}: it changes the cluster"
         if reason or not scenario.is_runnable(versions):
@@ -91,7 +93,8 @@ class Replays:
         if not INDEPENDENT.match(scenario.name):  # those build frames for the shared versions
             versions = askable(self._recording.served, self._recording.served)
         began = time.monotonic()
-        (observed,) = run_all([scenario], {"r": target.side}, versions, plan.seed, at_once=1)
+        sides = {"r": target.side(self._connector)}
+        (observed,) = run_all([scenario], sides, versions, plan.seed, at_once=1)
         seconds = time.monotonic() - began
         if plan.is_stepwise:
             theirs = self._recording.scenarios[scenario.name]

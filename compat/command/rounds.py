@@ -66,15 +66,15 @@ class Rounds:
         plan.target = target = self._reach(plan)
         self.run.served = target.served
         self.foreign_names |= target.foreign_names
-        terms = target.terms(plan.seed, plan.request_timeout_s, is_disposable=False)
-        session = session_of(plan.seed)
+        connector = target.connector(plan.seed, plan.request_timeout_s, is_disposable=False)
+        reached, session = target.broker.through(connector), session_of(plan.seed)
         self._left[plan.seed] = []
         mark = made_by(session)
         print(f"The names of this run's topics and groups contain {mark}", file=sys.stderr)
         is_large = plan.only is None and not plan.is_disposable and (plan.areas or not plan.words)
-        watch = Watch(target.broker, terms)
+        watch = Watch(reached)
         try:
-            if is_large and (why := why_unfit(target.broker, session, terms)):
+            if is_large and (why := why_unfit(reached, session)):
                 raise RunEnded(f"{why}; --check still runs single checks")
             with watch, Worker(plan) as worker:
                 try:
@@ -164,8 +164,8 @@ class Rounds:
         for seed in reversed(self._left):
             began = time.monotonic()
             # Even on a disposable broker, the cleanup has no business with anything foreign.
-            terms = target.terms(seed, timeout_s, is_disposable=False)
-            self._left[seed] = remove(target.broker, session_of(seed), terms)
+            connector = target.connector(seed, timeout_s, is_disposable=False)
+            self._left[seed] = remove(target.broker.through(connector), session_of(seed))
             if self._left[seed] and time.monotonic() - began >= timeout_s:
                 break  # each earlier round would wait as long
         self._left = {seed: names for seed, names in self._left.items() if names}

@@ -18,7 +18,6 @@ from kbroker.compat.differential.secured import marker_acl, recorded_secured
 from kbroker.compat.guard import EVERYONE, SHARED_RESOURCES
 from kbroker.compat.leftovers import FAILURES
 from kbroker.compat.marks import Access
-from kbroker.compat.raw import RawClient
 from kbroker.compat.reports.circumstances import DENIALS, LOGIN_FAILURES, error_codes, leaves
 from kbroker.compat.reports.results import Field, Outcome
 from kbroker.wire.api_keys import ApiKey
@@ -31,6 +30,7 @@ if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
     from kbroker.compat.differential.scenario_runner import Observations
     from kbroker.compat.differential.scenarios import Scenario
+    from kbroker.compat.raw import Connector
     from kbroker.compat.reports.results import Check, Difference
     from kbroker.compat.tree import Tree
 
@@ -50,26 +50,25 @@ def secured_recordings(release: Release) -> dict[str, Observations]:
     }
 
 
-def why_not_runnable(scenario: Scenario, target: Target) -> str:
+def why_not_runnable(scenario: Scenario, target: Target, connector: Connector) -> str:
     """Return why a scenario cannot be judged on this broker with this login, or ""."""
-    terms = RawClient.terms
-    assert terms is not None
-    assert terms.login is not None
+    assert connector.guard is not None
+    assert connector.login is not None
     needs_users = Access.NO_USERS not in scenario.marks
-    if needs_users and not terms.login.mechanism:
+    if needs_users and not connector.login.mechanism:
         return login.NEEDS_SASL
     if Access.NO_LOGIN in scenario.marks:
         return ""
     # Such an ACL can lock others out, if resources without ACLs are open to all.
-    if Access.SHARED in scenario.marks and not terms.guard.is_disposable:
+    if Access.SHARED in scenario.marks and not connector.guard.is_disposable:
         return f"{DISPOSABLE}: {Access.SHARED.value}"
     if Access.REFUSALS in scenario.marks and len(target.nodes) > 1:
         return ONE_BROKER
     if ApiKey.DELETE_ACLS not in target.served:
         return "the run could not remove its ACLs, since DeleteAcls is not advertised"
-    trial = creation_request([marker_acl(f"trial{terms.guard.mark}acl")])
+    trial = creation_request([marker_acl(f"trial{connector.guard.mark}acl")])
     try:
-        with RawClient(target.broker.host, target.broker.port) as raw:
+        with connector.connect(target.broker.host, target.broker.port) as raw:
             acls = listed_acls(raw)
             (result,) = raw.ask(trial, ACL_VERSION, CreateAclsResponse).results
         error = ErrorCode(result.error_code)

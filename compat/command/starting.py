@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.compat.brokers import Address
-    from kbroker.compat.raw import Terms
 
 STOP_TIMEOUT_S, KILL_TIMEOUT_S = 60, 10
 POLL_INTERVAL_S = 0.05
@@ -36,12 +35,10 @@ TRACE = re.compile(r"^(panic:|fatal error:|thread '.*panicked|Exception in threa
 class StartedBroker:
     """A command with {host}, {port} and {data} filled in. `folder` holds its data."""
 
-    def __init__(
-        self, command: str, address: Address, folder: Path, terms: Terms | None = None
-    ) -> None:
-        self.address, self._terms = address, terms
+    def __init__(self, command: str, address: Address, folder: Path) -> None:
+        self.address, login = address, address.connector.login
         self._data = folder / "data"
-        self.output = Output(terms.login.secrets if terms and terms.login else ())
+        self.output = Output(login.secrets if login else ())
         for name, value in (("host", address.host), ("port", address.port), ("data", self._data)):
             command = command.replace(f"{{{name}}}", shlex.quote(str(value)))
         self._command = command
@@ -59,7 +56,7 @@ class StartedBroker:
         deadline = time.monotonic() + START_TIMEOUT_S
         while not self.exit:
             try:
-                if probe(self.address, self._terms).brokers:
+                if probe(self.address).brokers:
                     return
                 state = "lists no broker"
             except LoginFailed as error:

@@ -11,7 +11,7 @@ from kbroker.compat.brokers import Address
 from kbroker.compat.differential.scenario_runner import Side
 from kbroker.compat.guard import BROKER, Guard
 from kbroker.compat.leftovers import FAILURES, NO_RIGHTS, Asker, made_by
-from kbroker.compat.raw import Terms
+from kbroker.compat.raw import Connector
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
@@ -54,19 +54,20 @@ class Target:
     foreign_names: frozenset[str] = frozenset()  # of topics and groups
     foreign_topic_ids: frozenset[bytes] = frozenset()
 
-    @property
-    def side(self) -> Side:
+    def side(self, connector: Connector) -> Side:
         others = {port: node for node, (_, port) in self.nodes.items() if node != self.node_id}
-        return Side(self.broker.host, self.broker.port, self.node_id, self.served, others)
+        return Side(
+            self.broker.host, self.broker.port, self.node_id, self.served, others, connector
+        )
 
-    def terms(self, seed: str, timeout_s: float, *, is_disposable: bool) -> Terms:
-        """Return the terms under which a raw connection logs in, and passes the guard."""
+    def connector(self, seed: str, timeout_s: float, *, is_disposable: bool) -> Connector:
+        """Return a connector whose connections log in, and pass the guard."""
         mark = made_by(session_of(seed))
         guard = Guard(mark, self.foreign_topic_ids, is_disposable, self.foreign_names)
         guard.verifies_transactions = self._verifies_transactions()
         guard.has_login = login.chosen() is not None
         home = self.node_id if len(self.nodes) > 1 else None
-        return Terms(guard, login.chosen(), timeout_s, self.routes, home)
+        return Connector(guard, login.chosen(), timeout_s, self.routes, home)
 
     def _verifies_transactions(self) -> bool:
         value, _ = self.settings.get("transaction.partition.verification.enable", (None, 0))
@@ -82,8 +83,8 @@ def session_of(seed: str) -> str:
 def survey(host: str, port: int, timeout_s: float) -> Target:
     """Ask a broker about itself, and change nothing. Raises one of `leftovers.FAILURES`."""
     # Every name has the empty mark, so nothing is hidden yet.
-    terms = Terms(Guard(""), login.chosen(), timeout_s)
-    with Asker(host, port, terms=terms) as asker:
+    connector = Connector(Guard(""), login.chosen(), timeout_s)
+    with Asker(host, port, connector) as asker:
         everything = MetadataRequest(topics=None, allow_auto_topic_creation=True)
         cluster = asker.listing(everything)
         nodes = {one.node_id: (one.host, one.port) for one in cluster.brokers}
@@ -106,7 +107,7 @@ def survey(host: str, port: int, timeout_s: float) -> Target:
         target.foreign_names = frozenset(one.name for one in topics if one.name)
     for ask in (_ask_for_features, _ask_for_groups, _ask_for_settings):
         # The run can do without any of these, and the checks of that API report the failure.
-        with suppress(*FAILURES), Asker(host, port, terms=terms) as asker:
+        with suppress(*FAILURES), Asker(host, port, connector) as asker:
             ask(asker, target)
     return target
 

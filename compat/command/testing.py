@@ -13,7 +13,6 @@ import pytest
 from kbroker.common.releases.release import find_release
 from kbroker.compat import login
 from kbroker.compat.patience import forget_waits
-from kbroker.compat.raw import RawClient
 from kbroker.compat.reports.results import Check, Obstacle, Outcome
 from kbroker.wire.api_keys import ApiKey
 
@@ -25,6 +24,8 @@ from .slowness import Position
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from types import FrameType
+
+    from kbroker.compat.raw import Connector
 
     from .assumptions import Doubts
     from .plan import Job, RunPlan
@@ -46,6 +47,7 @@ SHARED_FIXTURES = frozenset(("cleaned", "old", "restartable", "restarted", "stam
 
 def with_tests(
     plan: RunPlan,
+    connector: Connector,
     doubts: Doubts,
     folders: Sequence[str],
     run: Callable[[list[Job], list[Job]], None],
@@ -53,7 +55,7 @@ def with_tests(
     """Call `run` inside a pytest session, with the jobs that may start late and early."""
     settings = plan.folder / "pytest.ini"
     settings.write_bytes(b"[pytest]\nmarkers = full\n")
-    tests = _Tests(plan, doubts, run)
+    tests = _Tests(plan, connector, doubts, run)
     status = pytest.main(
         [
             *(str(SUITE / folder) for folder in folders),
@@ -63,7 +65,7 @@ def with_tests(
             *(f"--basetemp={plan.folder / 'pytest'}", f"--kafka={plan.release}"),
             "--bootstrap=unused:0",
         ],
-        plugins=[tests, Observer(tests.conclude)],
+        plugins=[tests, Observer(connector, tests.conclude)],
     )
     if status not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
         raise SystemExit(f"pytest ended with status {status}")
@@ -73,21 +75,29 @@ class _Tests:
     """A pytest plugin that replaces the loop over the tests."""
 
     def __init__(
-        self, plan: RunPlan, doubts: Doubts, run: Callable[[list[Job], list[Job]], None]
+        self,
+        plan: RunPlan,
+        connector: Connector,
+        doubts: Doubts,
+        run: Callable[[list[Job], list[Job]], None],
     ) -> None:
+        assert connector.guard is not None
         self._plan = plan
+        self._connector, self._guard = connector, connector.guard
         self._run = run
         self._doubts = doubts
         self._marks: frozenset[Any] = frozenset()  # of the running test
 
+    @pytest.hookimpl(tryfirst=True)
     def pytest_configure(self, config: pytest.Config) -> None:
+        config.option.connector = self._connector
         config.option.restart = self._restart  # for the tests with the marker `restarts`
 
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         if session.testsfailed:
             raise session.Interrupted("the tests could not be collected")
         if self._plan.target is not None:
-            session.config.option.bootstrap = self._plan.target.broker
+            session.config.option.bootstrap = self._plan.target.broker.through(self._connector)
         planned, omitted = [], []
         batches: dict[str, list[pytest.Item]] = {}
         for item in session.items:
@@ -117,8 +127,7 @@ class _Tests:
         return True
 
     def conclude(self, check: Check) -> None:
-        assert RawClient.terms is not None
-        if refusal := RawClient.terms.guard.refusal:
+        if refusal := self._guard.refusal:
             check = Check(check.id, check.area, reason=f"needs --disposable: {refusal}")
         else:
             check = self._doubts.reconsidered(check, self._marks)
@@ -140,12 +149,11 @@ class _Tests:
         return self._doubts.against(declared(item, "marked"))
 
     def _run_batch(self, items: list[pytest.Item]) -> None:
-        assert RawClient.terms is not None
         # With the session as the next item, pytest keeps only the fixtures of the session.
         following: list[Any] = [*items[1:], items[0].session]
         for item, after in zip(items, following, strict=True):
             self._plan.begin(planned_check(item.nodeid))
-            RawClient.terms.guard.refusal = ""
+            self._guard.refusal = ""
             self._marks = declared(item, "marked")
             self._start_timer()
             try:
@@ -162,7 +170,7 @@ class _Tests:
         """Have the command restart the broker, which does not count toward the test's time."""
         signal.setitimer(signal.ITIMER_REAL, 0)
         reason = self._plan.request(signal_name)
-        forget_waits()
+        forget_waits(self._connector)
         self._start_timer()
         if reason:
             pytest.skip(reason)

@@ -15,7 +15,6 @@ from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
-    from kbroker.compat.raw import Terms
 
 INTERVAL_S = 0.5
 # A broker that refuses or closes connections this often in a row is gone.
@@ -40,9 +39,9 @@ def describe_failure(error: BaseException) -> str:
     return f"sends responses that cannot be used: {error}"
 
 
-def probe(broker: Broker, terms: Terms | None) -> MetadataResponse:
+def probe(broker: Broker) -> MetadataResponse:
     """Ask for ApiVersions and Metadata on a new connection. Raises one of FAILURES."""
-    with Asker(broker.host, broker.port, terms=terms) as asker:
+    with Asker(broker.host, broker.port, broker.connector) as asker:
         response: MetadataResponse = asker.newest(MetadataRequest(topics=[]), ONE_LISTING)
     return response
 
@@ -50,8 +49,8 @@ def probe(broker: Broker, terms: Terms | None) -> MetadataResponse:
 class Watch:
     """Probes a broker at intervals."""
 
-    def __init__(self, broker: Broker, terms: Terms | None = None) -> None:
-        self._broker, self._terms = broker, terms
+    def __init__(self, broker: Broker) -> None:
+        self._broker = broker
         self._stopped = threading.Event()
         self._hurried = threading.Event()
         self.well_at = time.monotonic()  # when the last probe that succeeded began
@@ -90,7 +89,7 @@ class Watch:
             try:
                 with self.paused:
                     due += time.monotonic() - began  # a restart is no pause of the broker
-                    probe(self._broker, self._terms)
+                    probe(self._broker)
             except FAILURES as error:
                 failures += 1
                 if failures == FAILURES_MAX or isinstance(error, TimeoutError):

@@ -14,7 +14,6 @@ import signal
 import sys
 import threading
 import traceback
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -22,7 +21,7 @@ from kbroker.common.releases.release import find_release
 from kbroker.compat import apache
 from kbroker.compat.guard import Guard
 from kbroker.compat.kit.waiting import Limit
-from kbroker.compat.raw import RawClient, Terms
+from kbroker.compat.raw import Connector
 from kbroker.system.tuning import share_objects_with_forks
 
 from .plan import PLANNED
@@ -45,14 +44,14 @@ def main(folder: Path) -> None:
     release = find_release(plan.release)
     apache.choose(release)
     if plan.target is not None:
-        terms = plan.target.terms(
+        connector = plan.target.connector(
             plan.seed, plan.request_timeout_s, is_disposable=plan.is_disposable
         )
-        RawClient.terms = replace(terms, fatal=plan.fatal, waits=plan.folder)
+        connector.fatal, connector.waits = plan.fatal, plan.folder
         Limit.default_s = TIMER_S + plan.request_timeout_s
     else:
-        RawClient.terms = Terms(Guard(""), None, 0)  # so that the same tests are collected
-    replays = Replays(plan, release)
+        connector = Connector(Guard(""), None, 0)  # so that the same tests are collected
+    replays = Replays(plan, connector, release)
     plan.emit(PLANNED, replays.planned)
 
     def run(tests: Sequence[Job], early_tests: Sequence[Job]) -> None:
@@ -79,7 +78,7 @@ def main(folder: Path) -> None:
     if plan.areas or not plan.words or any(word.startswith(TEST_FOLDERS) for word in plan.words):
         from .testing import with_tests
 
-        with_tests(plan, replays.doubts, TEST_FOLDERS, run)
+        with_tests(plan, connector, replays.doubts, TEST_FOLDERS, run)
     else:
         run([], [])
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.topic_requests import make_topic
-from kbroker.compat.placing import is_elsewhere
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -83,4 +82,4 @@ class Applied:
 
 def node_id(peer: Peer) -> int:
     brokers = peer.quietly(MetadataRequest(topics=[]), 1, MetadataResponse).brokers
-    return next(one.node_id for one in brokers if not is_elsewhere(one.node_id))
+    return next(one.node_id for one in brokers if not peer.connector.is_elsewhere(one.node_id))

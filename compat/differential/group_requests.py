@@ -6,7 +6,6 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.kit import request_for
-from kbroker.compat.placing import is_elsewhere
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -156,7 +155,7 @@ def await_coordinator(peer: Peer, *groups: str) -> None:
             FindCoordinatorResponse,
             lambda answer: not answer.coordinators[0].error_code,
         ).coordinators[0]
-        if is_elsewhere(found.node_id):
+        if peer.connector.is_elsewhere(found.node_id):
             continue  # such as the empty id, which `Peer.coordinated` cannot place
         peer.wait(
             OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=[])]),

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from kbroker.compat.brokers import Address, ApacheKafka
+from kbroker.compat.raw import Connector
 
 from .recording import SETTINGS
 from .scenario_runner import Side
@@ -22,7 +23,7 @@ def apache_kafka(address: str | None, *, is_secured: bool = False) -> Iterator[S
     """Yield the broker at `address`, or else a temporary Apache Kafka."""
     if address:
         broker = Address.parse(address)
-        yield Side.of(broker.host, broker.port)
+        yield Side.of(broker.host, broker.port, Connector(guard=None))
         return
     with tempfile.TemporaryDirectory(prefix="kafka-") as folder:
         process = (
@@ -32,6 +33,6 @@ def apache_kafka(address: str | None, *, is_secured: bool = False) -> Iterator[S
         )
         process.start()
         try:
-            yield Side.of(process.host, process.port)
+            yield Side.of(process.host, process.port, process.connector)
         finally:
             process.wipe()

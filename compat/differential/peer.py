@@ -19,7 +19,7 @@ from kbroker.compat.fatal import avoiding
 from kbroker.compat.guard import Unsafe
 from kbroker.compat.kit.frames import request_frame
 from kbroker.compat.placing import GROUP, first_coordinated
-from kbroker.compat.raw import ConnectionClosed, RawClient
+from kbroker.compat.raw import ConnectionClosed
 from kbroker.compat.served import BLIND_WAIT_S, NotServed, Prefer, fitted, nearest, restored
 from kbroker.compat.tree import tree_of
 from kbroker.wire.api_keys import API_TABLE
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
     from kbroker.compat.marks import Mark
+    from kbroker.compat.raw import Connector, RawClient
     from kbroker.compat.tree import Tree
     from kbroker.wire.message import Message
 
@@ -148,6 +149,7 @@ class Peer:
     versions: Mapping[int, range]
     prefix: str
     now_ms: int
+    connector: Connector = field(kw_only=True)
     served: Mapping[int, range] | None = field(default=None, kw_only=True)
     transcript: list[Entry] = field(default_factory=list)
     topic_ids: dict[str, str] = field(default_factory=dict)  # hex id: name, of topics it made
@@ -171,7 +173,7 @@ class Peer:
     def coordinated(self, text: str, kind: int = GROUP) -> str:
         """Like `name`, but in a cluster it finds a name whose coordinator is this broker."""
         names = (f"{self.prefix}{f'.{n}' if n else ''}-{text}" for n in count())
-        return first_coordinated(Broker(self.port, self.host), names, kind)
+        return first_coordinated(Broker(self.port, self.host).through(self.connector), names, kind)
 
     @contextmanager
     def labelled(self, label: str) -> Iterator[None]:
@@ -289,7 +291,7 @@ class Peer:
         holds: Callable[[R], bool],
     ) -> R:
         """Repeat a request, unrecorded, until `holds`. Raises NoAnswer after PATIENCE_S."""
-        deadline = time.monotonic() + RawClient.capped(PATIENCE_S)
+        deadline = time.monotonic() + self.connector.capped(PATIENCE_S)
         while not holds(found := self.quietly(request, version, response)):
             if time.monotonic() > deadline:
                 raise NoAnswer(f"still {found}")
@@ -336,9 +338,8 @@ class Peer:
             is_free = step == PREPARATION and key in self.versions  # to avoid a fatal version
             if is_replaceable and not is_free:
                 request, version = fitted(request, Prefer(version), served)
-            fatal = RawClient.terms.fatal if RawClient.terms else ()
             wanted = Prefer(version) if is_free else version
-            request, version = avoiding(fatal, request, wanted, served)
+            request, version = avoiding(self.connector.fatal, request, wanted, served)
             pending.sent_as = None if version == pending.version else version
             self._last_sent[connection] = self._correlation_id
             # If the connection is closed already, the following read reports that.
@@ -480,7 +481,7 @@ class Peer:
 
     def _client(self, connection: str) -> RawClient:
         if connection not in self._clients:
-            self._clients[connection] = RawClient(self.host, self.port, TIMEOUT_S)
+            self._clients[connection] = self.connector.connect(self.host, self.port, TIMEOUT_S)
         return self._clients[connection]
 
     def _keep(
@@ -506,7 +507,7 @@ class Peer:
         if step != PREPARATION or self.history[-1:] != [self.latest]:  # polls repeat themselves
             self.history.append(self.latest)
         self._silences += answer == SILENT and not (silence_expected or is_brief)
-        if RawClient.terms is not None and self._silences > SILENCES_MAX:
+        if self.connector.guard is not None and self._silences > SILENCES_MAX:
             raise NoAnswer(f"the broker left {self._silences} requests unanswered")
 
 

@@ -107,7 +107,9 @@ def at(peer: Peer, node_id: int) -> Iterator[Peer]:
     version = peer.last(MetadataRequest)
     answer = peer.quietly(MetadataRequest(topics=[]), version, MetadataResponse)
     broker = next(one for one in answer.brokers if one.node_id == node_id)
-    other = Peer(broker.host, broker.port, peer.versions, peer.prefix, peer.now_ms)
+    other = Peer(
+        broker.host, broker.port, peer.versions, peer.prefix, peer.now_ms, connector=peer.connector
+    )
     try:
         yield other
     finally:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import UNHEARD, Difference, unequal
+from kbroker.compat.raw import Connector
 from kbroker.compat.served import unshared_fields
 from kbroker.system.tuning import without_collection
 from kbroker.wire.api_keys import API_TABLE
@@ -100,7 +101,7 @@ def compare_brokers(
     Raises OSError if a broker cannot be reached.
     """
     started = time.monotonic()
-    sides = {"l": Side.of(left.host, left.port), "r": Side.of(right.host, right.port)}
+    sides = {"l": _side(left), "r": _side(right)}
     report = Report(left.bootstrap, right.bootstrap, seed=seed or new_seed())
     versions = _shared(report, sides["l"].served, sides["r"].served)
     chosen = runnable(scenarios, versions)
@@ -123,7 +124,7 @@ def compare_with_recording(
 ) -> Run:
     """Run the scenarios on a broker, and compare its responses with a recording."""
     started = time.monotonic()
-    side = Side.of(right.host, right.port)
+    side = _side(right)
     versions, seed = askable(recording.served, side.served), seed or new_seed()
     chosen = runnable(scenarios, versions)
     observed = run_all(chosen, {"r": side}, versions, seed, at_once=at_once)
@@ -256,3 +257,8 @@ def _parting(
     differences = [Difference(*where, *one) for one in fields]
     found = [(d, choice_for(d)) for d in differences]
     return Parting(*where, request, found)
+
+
+def _side(broker: Broker) -> Side:
+    """Return a broker without a guard, since only `kbroker compat` is for clusters in use."""
+    return Side.of(broker.host, broker.port, Connector(guard=None))

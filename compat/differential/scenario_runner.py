@@ -9,7 +9,6 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import Prefer
 from kbroker.system.tuning import without_collection
 from kbroker.wire.api_keys import API_TABLE, ApiKey
@@ -21,6 +20,8 @@ from .peer import Peer
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
+
+    from kbroker.compat.raw import Connector
 
     from .peer import Entry
     from .scenarios import Scenario
@@ -37,16 +38,17 @@ class Side:
     node_id: int
     served: Served  # versions by API key, as advertised
     others: Mapping[int, int]  # the ids of other brokers, by port
+    connector: Connector
 
     @classmethod
-    def of(cls, host: str, port: int) -> Side:
+    def of(cls, host: str, port: int, connector: Connector) -> Side:
         """Query a broker's versions and metadata. Raises OSError if it cannot be reached."""
-        with RawClient(host, port) as client:
+        with connector.connect(host, port) as client:
             served = client.served
             metadata = client.ask(MetadataRequest(topics=[]), Prefer(1), MetadataResponse)
         ids = {broker.port: broker.node_id for broker in metadata.brokers}
         node_id = ids.pop(port, metadata.controller_id)
-        return cls(host, port, node_id, served, ids)
+        return cls(host, port, node_id, served, ids, connector)
 
 
 @dataclass
@@ -138,6 +140,7 @@ def _run_scenario(
             versions,
             f"diff-{seed}{letter}-{title}",
             now_ms,
+            connector=side.connector,
             served=side.served,
         )
         for letter, side in sides.items()

@@ -26,7 +26,6 @@ from kbroker.compat import login
 from kbroker.compat.access import create_user
 from kbroker.compat.brokers import HOST, BrokerProcess
 from kbroker.compat.kit.ports import free_ports
-from kbroker.compat.raw import RawClient
 from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.create_acls import CreateAclsResponse
@@ -48,6 +47,7 @@ if TYPE_CHECKING:
 
     from kbroker.common.releases.release import Release
     from kbroker.compat.login import Login
+    from kbroker.compat.raw import RawClient
     from kbroker.wire.message import Struct
 
 
@@ -126,12 +126,22 @@ class User(Peer):
     @classmethod
     def of(cls, peer: Peer, user: str, listener: str = BROKER_LOGIN) -> User:
         """Return a user. Without a name, its connections do not log in."""
-        made = cls(peer.host, peer.port, peer.versions, peer.prefix, peer.now_ms, user=user)
+        made = cls(
+            peer.host,
+            peer.port,
+            peer.versions,
+            peer.prefix,
+            peer.now_ms,
+            user=user,
+            connector=peer.connector,
+        )
         made.transcript, made.history = peer.transcript, peer.history
         if admin := login.chosen():
             made.served = peer.served
             made.own_login = (
-                create_user(peer.host, peer.port, user) if user else admin.without_sasl()
+                create_user(peer.connector, peer.host, peer.port, user)
+                if user
+                else admin.without_sasl()
             )
             return made
         resource = {
@@ -146,7 +156,7 @@ class User(Peer):
 
     def _client(self, connection: str) -> RawClient:
         if connection not in self._clients:
-            client = RawClient(self.host, self.port, TIMEOUT_S, login=self.own_login)
+            client = self.connector.connect(self.host, self.port, TIMEOUT_S, login=self.own_login)
             self._clients[connection] = client
             if self.user and not self.own_login:
                 client.ask(SaslHandshakeRequest(mechanism="PLAIN"), 1, SaslHandshakeResponse)

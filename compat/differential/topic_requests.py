@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any
 from kbroker.compat.kit import batches, request_for
 from kbroker.compat.kit.producers import ProducerState
 from kbroker.compat.placing import placed
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import NotServed, require_configs
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
@@ -67,7 +66,7 @@ def make_topic(peer: Peer, text: str, partitions: int = 1, **config: str) -> Top
     try:
         create_topic(peer, topic, config)
     except NotServed as error:
-        if not config or RawClient.terms is None:
+        if not config or peer.connector.guard is None:
             raise
         peer.refused_topics[name] = error  # the steps with other topics can still be judged
         return Topic(name, NO_SUCH_ID, partitions)
@@ -80,7 +79,7 @@ def create_topic(peer: Peer, topic: CreatableTopic, config: Mapping[str, str]) -
         CreatableTopicConfig(name=key.replace("_", "."), value=value)
         for key, value in config.items()
     ]
-    request = CreateTopicsRequest(topics=[placed(topic)], timeout_ms=30_000)
+    request = CreateTopicsRequest(topics=[placed(peer.connector, topic)], timeout_ms=30_000)
     made = peer.quietly(request, peer.last(CreateTopicsRequest), CreateTopicsResponse).topics[0]
     require_configs(config, made.error_code)
     assert made.error_code == 0, made

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.producers import TransactionalState
-from kbroker.compat.placing import TRANSACTION, home_node, is_elsewhere
+from kbroker.compat.placing import TRANSACTION
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnResponse
 from kbroker.wire.messages.add_partitions_to_txn import (
@@ -40,14 +40,14 @@ def await_transactions(peer: Peer) -> None:
     for _ in range(2):  # on a fresh broker, use up 0 and 1, which steps send as wrong ids
         new_producer(peer)
     names = [peer.name(f"{i}") for i in range(PLACES)]
-    keys = names[:1] if home_node() is None else names
+    keys = names[:1] if peer.connector.home_node is None else names
     found = peer.until(
         FindCoordinatorRequest(key_type=TRANSACTION, coordinator_keys=keys),
         peer.last(FindCoordinatorRequest),
         FindCoordinatorResponse,
         lambda answer: not any(one.error_code for one in answer.coordinators),
     )
-    elsewhere = {one.key for one in found.coordinators if is_elsewhere(one.node_id)}
+    elsewhere = {one.key for one in found.coordinators if peer.connector.is_elsewhere(one.node_id)}
     there = (ErrorCode.NONE, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
     peer.wait(
         DescribeTransactionsRequest(transactional_ids=sorted({*names} - elsewhere)),

@@ -15,7 +15,6 @@ from kbroker.common.security.acl import (
     PatternType,
     Permission,
 )
-from kbroker.compat.raw import RawClient
 from kbroker.config.definition.fixed import ALLOW_WITHOUT_ACL
 from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.wire import codec
@@ -29,6 +28,7 @@ from tests.bench.exchanges import cpu_ratios
 from tests.bench.findings import Findings
 from tests.bench.process_stats import cpu_clock
 from tests.bench.stalls import longest_ping
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -99,7 +99,7 @@ def _create_acls(broker: BrokerProcess, count: int) -> list[Acl]:
         )
         for n in range(count - 1)
     ]
-    with RawClient(broker.host, broker.port) as client:
+    with connect_unguarded(broker.host, broker.port) as client:
         response = client.ask(creation_request([own, *others]), 3, CreateAclsResponse)
     if any(result.error_code for result in response.results):
         raise ValueError(f"the ACLs were refused: {response.results[0]}")

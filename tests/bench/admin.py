@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts
-from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreatableTopic,
@@ -26,11 +25,13 @@ from kbroker.wire.messages.produce import (
     TopicProduceData,
 )
 from tests.bench.frames import batch
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.compat.brokers import BrokerProcess
+    from kbroker.compat.raw import RawClient
 
 TIMEOUT_S = 120.0
 POLL_S = 0.05
@@ -54,7 +55,7 @@ def create_topics(
     """Create topics in consecutive requests of `a_request` topics each."""
     own = [CreatableTopicConfig(name=key, value=value) for key, value in configs.items()]
     left = iter(topics.items())
-    with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
+    with connect_unguarded(broker.host, broker.port, TIMEOUT_S) as client:
         while some := list(islice(left, a_request)):
             request = CreateTopicsRequest(
                 topics=[
@@ -85,7 +86,7 @@ def add_partitions(broker: BrokerProcess, name: str, count: int) -> Topics:
 def await_leaders(broker: BrokerProcess, topics: Topics) -> None:
     """Return when every partition has a leader."""
     waiting = dict(topics)
-    with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
+    with connect_unguarded(broker.host, broker.port, TIMEOUT_S) as client:
         for _ in attempts(lambda: f"{len(waiting)} topics have no leaders", interval_s=POLL_S):
             request = request_for.metadata(*waiting, allow_auto_topic_creation=False)
             for topic in client.ask(request, METADATA, MetadataResponse).topics:
@@ -98,7 +99,7 @@ def await_leaders(broker: BrokerProcess, topics: Topics) -> None:
 
 def await_logs(broker: BrokerProcess, topics: Topics) -> None:
     """Return when the broker serves every partition. Apache Kafka names leaders before that."""
-    with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
+    with connect_unguarded(broker.host, broker.port, TIMEOUT_S) as client:
         for name, count in topics.items():
             for index in range(count):
                 request = request_for.fetch(name, 0, partition=index)
@@ -111,7 +112,7 @@ def await_logs(broker: BrokerProcess, topics: Topics) -> None:
 def produce_to_all(broker: BrokerProcess, topics: Topics) -> None:
     """Produce one record to each partition, and retry where the leader is not ready yet."""
     records = batch(1, _RECORD_BYTES)
-    with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
+    with connect_unguarded(broker.host, broker.port, TIMEOUT_S) as client:
         for name, count in topics.items():
             left = list(range(count))
             for _ in attempts(f"partitions of {name} take no records", interval_s=POLL_S):

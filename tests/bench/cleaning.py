@@ -7,7 +7,6 @@ from contextlib import suppress
 from itertools import cycle, islice
 from typing import TYPE_CHECKING
 
-from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
@@ -19,6 +18,7 @@ from tests.bench.load import create_topic
 from tests.bench.probe import Probe, send_all
 from tests.bench.process_stats import cpu_s
 from tests.kit.messages import set_configs
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -104,14 +104,14 @@ def _fill(broker: BrokerProcess, name: str, sizes: Sizes) -> None:
         for key in range(0, sizes.keys, KEYS_A_BATCH)
     ]
     count = sizes.gb // (KEYS_A_BATCH * RECORD_BYTES)
-    with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
+    with connect_unguarded(broker.host, broker.port, TIMEOUT_S) as client:
         send_all(client, name, islice(cycle(frames), count))
 
 
 def _alter(broker: BrokerProcess, kind: int, name: str, key: str, value: str) -> None:
     """Set a configuration key of a resource."""
     request = set_configs(kind, name, {key: value})
-    with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
+    with connect_unguarded(broker.host, broker.port, TIMEOUT_S) as client:
         (changed,) = client.ask(request, ALTER, IncrementalAlterConfigsResponse).responses
     if changed.error_code:
         raise ValueError(f"{name or 'the cluster'}: {ErrorCode(changed.error_code).name}")

@@ -8,7 +8,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.compat.behaviour.groups import coordinate
-from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
@@ -18,9 +17,11 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
 from tests.bench import admin
 from tests.bench.findings import Findings
 from tests.bench.process_stats import cpu_s, rss_bytes
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
+    from kbroker.compat.raw import RawClient
     from tests.bench.sizes import Sizes
 
 TOPIC = "bench-consumers"
@@ -66,12 +67,12 @@ def idle_members(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -
     topics = {TOPIC: sizes.member_partitions}
     admin.create_topics(broker, topics, a_request=1)
     admin.await_leaders(broker, topics)
-    with RawClient(broker.host, broker.port) as client:
+    with connect_unguarded(broker.host, broker.port) as client:
         coordinate(client, "idle")
     before_bytes, members = rss_bytes(broker.pid), []
     with ExitStack() as stack:
         for index in range(sizes.members):
-            client = stack.enter_context(RawClient(broker.host, broker.port))
+            client = stack.enter_context(connect_unguarded(broker.host, broker.port))
             members.append(Member(client, "idle", f"member-{index:015}"))
             _heartbeats(members[-1:])
         _settle(members, sizes)

@@ -9,7 +9,6 @@ from statistics import median
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
-from kbroker.compat.raw import RawClient
 from kbroker.storage.record.builder import BatchBuilder, NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.storage.record.varint import append_varint
@@ -27,6 +26,7 @@ from tests.bench.findings import Findings
 from tests.bench.keyed import without_compiled_scanner
 from tests.bench.process_stats import cpu_clock
 from tests.bench.stalls import longest_ping
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
@@ -81,7 +81,7 @@ def _cpu_of_producers(broker: BrokerProcess, batch: bytes) -> float:
     request, cpu_s, runs = request_for.produce(TOPIC, batch, acks=1), cpu_clock(broker.pid), []
     with ExitStack() as stack:
         clients = [
-            stack.enter_context(RawClient(broker.host, broker.port, admin.TIMEOUT_S))
+            stack.enter_context(connect_unguarded(broker.host, broker.port, admin.TIMEOUT_S))
             for _ in range(PRODUCERS)
         ]
         for _ in range(WARM_UPS + MEASURED):

@@ -12,11 +12,11 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from kbroker.compat.brokers import API_VERSIONS_V0
-from kbroker.compat.raw import RawClient
 from kbroker.system.processes import raise_descriptor_limit
 from tests.bench import admin, load
 from tests.bench.findings import Findings, at, percentile
 from tests.bench.probe import Probe
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
@@ -70,7 +70,7 @@ def connections(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) ->
         probe.fill(probe.batch_bytes * sizes.probes)
         for wanted in (1, sizes.connections // 10, sizes.connections):
             while idle + 1 < wanted:
-                client = stack.enter_context(RawClient(broker.host, broker.port))
+                client = stack.enter_context(connect_unguarded(broker.host, broker.port))
                 client.exchange(API_VERSIONS_V0)
                 idle += 1
             found.measure(probe, wanted)

@@ -9,7 +9,6 @@ from statistics import mean, median
 from threading import Timer
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.compat.raw import RawClient
 from kbroker.storage.record.scanning import COMPILED
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsPartition,
@@ -24,6 +23,7 @@ from tests.bench.frames import batch, check_produced, produce_frame
 from tests.bench.process_stats import cpu_s, jit_cpu_s
 from tests.bench.rows import OURS
 from tests.bench.stalls import longest_ping
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -171,7 +171,7 @@ def _produce(broker: BrokerProcess, topic: str, work: Work, count: int) -> int:
 def _search(broker: BrokerProcess, topic: str, first_ms: int, sizes: Sizes) -> None:
     """Look up times that are spread over the topic. Raises ValueError for a wrong offset."""
     span_ms = sizes.keyed_records // RECORDS_A_MS
-    with RawClient(broker.host, broker.port, admin.TIMEOUT_S) as client:
+    with connect_unguarded(broker.host, broker.port, admin.TIMEOUT_S) as client:
         for number in range(sizes.searches):
             delta_ms = number * 7919 % span_ms
             wanted = ListOffsetsPartition(partition_index=0, timestamp=first_ms + delta_ms)

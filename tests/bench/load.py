@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from kbroker.compat import apache
 from kbroker.compat.brokers import POLL_INTERVAL_S, REPOSITORY
 from kbroker.compat.kit.waiting import TIMEOUT_S, attempts
-from kbroker.compat.raw import RawClient
 from tests.bench.findings import Findings
 from tests.bench.process_stats import cpu_s, jit_cpu_s
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -143,7 +143,7 @@ def create_topic(broker: BrokerProcess, topic: str) -> None:
     header = struct.pack(">hhih5s", 3, 4, 1, 5, b"bench")  # Metadata v4
     frame = header + struct.pack(">ih", 1, len(name)) + name + b"\x01"
     # In the response, a usable topic is not internal and has at least one partition.
-    with RawClient(broker.host, broker.port) as client:
+    with connect_unguarded(broker.host, broker.port) as client:
         for _ in attempts(f"{topic} has no leader", interval_s=POLL_INTERVAL_S):
             response = client.exchange(frame)
             after = response.rfind(name) + len(name)

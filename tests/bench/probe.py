@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Self
 
 from kbroker.compat.brokers import POLL_INTERVAL_S
 from kbroker.compat.kit.waiting import attempts
-from kbroker.compat.raw import RawClient
 from tests.bench.frames import (
     AnswerError,
     batch,
@@ -18,12 +17,14 @@ from tests.bench.frames import (
     fetched_at,
     produce_frame,
 )
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from types import TracebackType
 
     from kbroker.compat.brokers import Broker
+    from kbroker.compat.raw import RawClient
 
 IN_FLIGHT = 8  # outstanding requests in `send_all`
 
@@ -63,7 +64,7 @@ class Probe:
         self.batch_bytes = len(batch_bytes)
         self.batches = 0  # in the partition
         self._frame = produce_frame(topic, 0, batch_bytes)
-        self._client = RawClient(broker.host, broker.port, timeout_s=120)
+        self._client = connect_unguarded(broker.host, broker.port, timeout_s=120)
 
     def __enter__(self) -> Self:
         produce_first(self._client, self._topic, self._frame)

@@ -10,8 +10,8 @@ from __future__ import annotations
 import sys
 import time
 
-from kbroker.compat.raw import RawClient
 from tests.bench.frames import NothingThere, fetch_frame, fetched_at, next_offset
+from tests.kit.unguarded import connect_unguarded
 
 _FETCH_BYTES = 1 << 20
 
@@ -20,7 +20,7 @@ def main() -> None:
     host, port, topic = sys.argv[1], int(sys.argv[2]), sys.argv[3]
     offset = read_bytes = 0
     started = time.perf_counter()
-    with RawClient(host, port, timeout_s=120) as client:
+    with connect_unguarded(host, port, timeout_s=120) as client:
         while True:
             response = client.exchange(fetch_frame(topic, 0, offset, _FETCH_BYTES))
             try:

@@ -8,7 +8,6 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat.brokers import API_VERSIONS_V0
-from kbroker.compat.raw import RawClient
 from tests.bench import (
     acls,
     checking,
@@ -46,6 +45,7 @@ from tests.bench.series import fresh_test, series
 from tests.bench.share_group import share_consumers
 from tests.bench.sizes import HEADLINE_ROUNDS
 from tests.bench.workloads import WORKLOADS
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -72,7 +72,7 @@ def start(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) -> Find
     frame = produce_frame(topic, 0, batch(1, 100), acks=-1)
     broker.start()
     ready = time.monotonic()
-    with RawClient(broker.host, broker.port) as client:
+    with connect_unguarded(broker.host, broker.port) as client:
         client.exchange(API_VERSIONS_V0)
         load.create_topic(broker, topic)
         produce_first(client, topic, frame)

@@ -13,9 +13,9 @@ from kbroker.compat.behaviour.share_groups import ShareMember, configure
 from kbroker.compat.behaviour.topic_requests import make_topic, produce
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.plugin import SUITE
-from kbroker.compat.raw import RawClient
 from tests.bench.load import Work
 from tests.bench.process_stats import cpu_s
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
@@ -39,7 +39,7 @@ def share_consumers(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]
 def _drain(broker: BrokerProcess, classes: Path, name: str, backlog_bytes: int) -> Work:
     batches = backlog_bytes // (RECORD_BYTES * BATCH_RECORDS)
     content = batch(*[b"v" * RECORD_BYTES] * BATCH_RECORDS)
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         coordinate(raw, name)
         configure(
             raw, name, {"share.auto.offset.reset": "earliest", "share.assignment.interval.ms": "0"}

@@ -13,9 +13,9 @@ import json
 import sys
 import time
 
-from kbroker.compat.raw import RawClient
 from tests.bench.findings import distribution
 from tests.bench.frames import batch, check_produced, produce_frame
+from tests.kit.unguarded import connect_unguarded
 
 _RECORD_BYTES = 100
 
@@ -25,7 +25,7 @@ def main() -> None:
     acks, first, warm_up, measured = (int(argument) for argument in sys.argv[4:8])
     frame = produce_frame(topic, 0, batch(1, _RECORD_BYTES), acks)
 
-    with RawClient(host, port) as client:
+    with connect_unguarded(host, port) as client:
 
         def send_one() -> None:
             check_produced(topic, client.exchange(frame))

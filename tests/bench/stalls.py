@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 from kbroker.compat.brokers import API_VERSIONS_V0
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts
-from kbroker.compat.raw import RawClient
 from kbroker.wire import codec
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codes import ResourceType
@@ -23,11 +22,13 @@ from tests.bench import admin
 from tests.bench.findings import Findings
 from tests.bench.load import create_topic
 from tests.kit.messages import set_configs
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from kbroker.compat.brokers import BrokerProcess
+    from kbroker.compat.raw import RawClient
     from kbroker.wire.message import Message
     from tests.bench.sizes import Sizes
 
@@ -129,7 +130,7 @@ def _ask_all(broker: BrokerProcess, requests: Sequence[Message], version: int) -
 
 
 def _connect(broker: BrokerProcess) -> RawClient:
-    return RawClient(broker.host, broker.port, admin.TIMEOUT_S)
+    return connect_unguarded(broker.host, broker.port, admin.TIMEOUT_S)
 
 
 def _response_class(request: Message) -> Any:

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from confluent_kafka import Consumer, TopicPartition
 
-from kbroker.compat.raw import RawClient
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -22,6 +21,7 @@ from tests.bench.findings import Findings
 from tests.bench.frames import batch, produce_frame
 from tests.bench.probe import produce_first, send_all
 from tests.bench.process_stats import cpu_s, jit_cpu_s
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -69,7 +69,7 @@ def _configs(broker: BrokerProcess, sizes: Sizes) -> Iterator[Run]:
     admin.await_leaders(broker, topics)
     resources = [DescribeConfigsResource(ResourceType.TOPIC, name, None) for name in topics]
     request = DescribeConfigsRequest(resources=resources, include_synonyms=True)
-    with RawClient(broker.host, broker.port, admin.TIMEOUT_S) as client:
+    with connect_unguarded(broker.host, broker.port, admin.TIMEOUT_S) as client:
 
         def describe(_number: int) -> None:
             results = client.ask(request, DESCRIBE_CONFIGS, DescribeConfigsResponse).results
@@ -87,7 +87,7 @@ def _fetch(broker: BrokerProcess, sizes: Sizes) -> Iterator[Run]:
     records = batch(1, RECORD_BYTES)
     with (
         closing(Consumer({"bootstrap.servers": broker.bootstrap, "group.id": TOPIC})) as consumer,
-        RawClient(broker.host, broker.port, admin.TIMEOUT_S) as client,
+        connect_unguarded(broker.host, broker.port, admin.TIMEOUT_S) as client,
     ):
         consumer.assign([TopicPartition(*place, 0) for place in places])
 
@@ -119,7 +119,7 @@ def _keys(broker: BrokerProcess, sizes: Sizes) -> Iterator[Run]:
         admin.await_leaders(broker, {name: 1})
         # One batch comes twice, so that the files show that they were compacted.
         frames = (produce_frame(name, 0, each) for each in (batches[0], *batches))
-        with RawClient(broker.host, broker.port, admin.TIMEOUT_S) as client:
+        with connect_unguarded(broker.host, broker.port, admin.TIMEOUT_S) as client:
             send_all(client, name, frames)
         compiling_s = jit_cpu_s(broker.pid)
         # It sends no requests while it waits, so that the CPU is that of the compaction alone.
@@ -136,7 +136,7 @@ def _read(broker: BrokerProcess, sizes: Sizes) -> Iterator[Run]:
     admin.await_leaders(broker, {TOPIC: 1})
     keys = range(sizes.wide_batches)
     frames = (produce_frame(TOPIC, 0, batch(1, RECORD_BYTES, first_key=key)) for key in keys)
-    with RawClient(broker.host, broker.port, admin.TIMEOUT_S) as client:
+    with connect_unguarded(broker.host, broker.port, admin.TIMEOUT_S) as client:
         send_all(client, TOPIC, frames)
     yield lambda: _mean_cpu_ms(broker, lambda _: load.consume(broker, TOPIC, 1, len(keys)), 1)
 

@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.frames import request_frame
-from kbroker.compat.raw import CLIENT_ID, RawClient
+from kbroker.compat.raw import CLIENT_ID
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from kbroker.wire.messages.metadata import MetadataResponse
 from tests.bench.frames import batch, produce_frame
 from tests.bench.probe import send_all
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -90,7 +91,7 @@ def fetches(_broker: BrokerProcess, topic: str, connections: int) -> Iterator[En
 def advancing_fetches(broker: BrokerProcess, topic: str, connections: int) -> Iterator[Entry]:
     """Fill the partitions, and read them one record a request, starting over at the end."""
     records = batch(1, RECORD_BYTES)
-    with RawClient(broker.host, broker.port) as client:
+    with connect_unguarded(broker.host, broker.port) as client:
         for partition in range(PARTITIONS):
             send_all(client, topic, [produce_frame(topic, partition, records)] * LOG_RECORDS)
         describe = request_for.metadata(topic)

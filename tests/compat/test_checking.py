@@ -17,7 +17,7 @@ from kbroker.compat.raw import RawClient
 def test_it(new_broker):
     broker = new_broker({})
     for topic in "ab":
-        with RawClient(broker.host, broker.port) as raw:
+        with broker.connect() as raw:
             make_topic(raw, topic)
             assert not produce(raw, topic, batch(b"x")).error_code
         broker.restart()

@@ -17,7 +17,7 @@ from kbroker.compat.differential.topic_requests import make_topic
 from kbroker.compat.guard import Guard
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.raw import RawClient, Terms
+from kbroker.compat.raw import Connector
 from kbroker.compat.served import NotServed, Prefer, fitted
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
@@ -74,7 +74,7 @@ def test_without_topic_ids_in_metadata_a_request_uses_names_or_is_not_sent():
 
 def test_the_helpers_of_tests_work_with_old_versions(broker, unique, asked_versions):
     name = unique("old")
-    with RawClient(broker.host, broker.port) as raw:
+    with broker.connect() as raw:
         raw.served |= OLD
         topic_id = topic_requests.make_topic(raw, name)
         topic_requests.produce(raw, name, batch(b"a"))
@@ -96,9 +96,9 @@ def test_the_helpers_of_tests_work_with_old_versions(broker, unique, asked_versi
     ],
 )
 def test_a_broker_with_fewer_versions_equals_its_own_recording(broker, chosen, check_id, remark):
-    side = Side.of(broker.host, broker.port)
+    side = Side.of(broker.host, broker.port, broker.connector)
     recording = record(side, [chosen], software="itself", settings={}, seed="a")
-    old = Side(side.host, side.port, side.node_id, side.served | OLD, {})
+    old = Side(side.host, side.port, side.node_id, side.served | OLD, {}, side.connector)
     (observed,) = run_all([chosen], {"r": old}, askable(side.served, side.served), "a", at_once=1)
     checks = {c.id: c for c in scenario_checks(chosen, recording, old.served, observed["r"])}
     assert {check.outcome for check in checks.values()} <= {"equal", "not supported"}
@@ -108,17 +108,16 @@ def test_a_broker_with_fewer_versions_equals_its_own_recording(broker, chosen, c
 
 
 def replayed(broker, steps):
-    side = Side.of(broker.host, broker.port)
+    side = Side.of(broker.host, broker.port, broker.connector)
     return run_all([scenario()(steps)], {"r": side}, side.served, "a", at_once=1)[0]["r"]
 
 
-def test_a_refused_config_costs_only_the_steps_with_its_topic(broker, monkeypatch):
+def test_a_refused_config_costs_only_the_steps_with_its_topic(broker):
     def refused(peer):
         for topic in (make_topic(peer, "new", no_such_key="1"), make_topic(peer, "plain")):
             peer.probe(topic.name, request_for.list_offset(topic.name, -1), 1)
 
-    monkeypatch.setattr(RawClient, "terms", Terms(Guard(""), None, 60))
-    steps = replayed(broker, refused).transcript
+    steps = replayed(broker.through(Connector(Guard(""))), refused).transcript
     assert [step.why_not_sent for step in steps] == ["no.such.key is refused", ""]
 
 

@@ -81,7 +81,7 @@ def used(peer: Peer) -> None:
         lambda answer: answer.groups[0].topics[0].partitions[0].committed_offset < 0,
     )
     use(peer, "deleted", topic, group)
-    again = create(placed(new(topic.name)))
+    again = create(placed(peer.connector, new(topic.name)))
     peer.quietly(again, peer.last(CreateTopicsRequest), CreateTopicsResponse)
     other = usable(peer, topic.name, 1)
     use(peer, "made again, the old id", topic, group)

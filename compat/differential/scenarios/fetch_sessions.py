@@ -144,7 +144,7 @@ def topics_come_and_go(peer: Peer) -> None:
         delete(peer, topic)
         session.go("deleted")
         session.go("deleted, again")
-        again = create(placed(new(topic.name)))
+        again = create(placed(peer.connector, new(topic.name)))
         peer.quietly(again, peer.last(CreateTopicsRequest), CreateTopicsResponse)
         other = usable(peer, topic.name, 1)
         session.go("made again")

@@ -258,7 +258,7 @@ def decompressed(peer: Peer) -> None:
     key = "max.decompressed.message.bytes"
     name = peer.name("limited")
     creation = request_for.create_topic(name, configs={key: "100"}, timeout_ms=30_000)
-    placed(creation.topics[0])
+    placed(peer.connector, creation.topics[0])
     made = peer.probe(f"made with {key}", creation, peer.last(CreateTopicsRequest))
     if not isinstance(made, CreateTopicsResponse) or made.topics[0].error_code:
         return  # a release that has no such limit

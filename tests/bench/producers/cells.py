@@ -15,7 +15,6 @@ from uuid import uuid4
 
 from kbroker.compat.clients.records import CODECS
 from kbroker.compat.kit import request_for
-from kbroker.compat.raw import RawClient
 from kbroker.storage.record.batch import batches
 from kbroker.storage.record.scanning import WHY_NOT_COMPILED
 from kbroker.wire.messages.fetch import FetchResponse
@@ -24,6 +23,7 @@ from tests.bench.findings import Findings
 from tests.bench.process_stats import cpu_s, jit_cpu_s
 from tests.bench.rows import OURS, PEER
 from tests.interop.foreign.environments import EnvironmentMissing
+from tests.kit.unguarded import connect_unguarded
 
 from .clients import CLIENTS
 
@@ -192,7 +192,7 @@ def _measure(
 
 def _check_stored(broker: BrokerProcess, topic: str, codec: str, records: int) -> None:
     """Raise ValueError if records are missing, or if the client silently left out the codec."""
-    with RawClient(broker.host, broker.port, admin.TIMEOUT_S) as client:
+    with connect_unguarded(broker.host, broker.port, admin.TIMEOUT_S) as client:
         response = client.ask(request_for.fetch(topic, 1), FETCH, FetchResponse)
     (partition,) = response.responses[0].partitions
     first_batches = batches(memoryview(partition.records), partial_tail=True)

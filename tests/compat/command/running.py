@@ -13,6 +13,7 @@ import pytest
 from kbroker.cli import main
 from kbroker.compat import apache, login
 from kbroker.compat.leftovers import Asker
+from kbroker.compat.raw import Connector
 from kbroker.wire.messages.list_groups import ListGroupsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
 from tests.kit.signals import restore_signals
@@ -94,7 +95,7 @@ def checks(*ids):
 
 def names_on(broker):
     """Return the names of a broker's groups, and of its topics that are not internal."""
-    with Asker(broker.host, broker.port) as asker:
+    with Asker(broker.host, broker.port, Connector(guard=None)) as asker:
         topics = asker.newest(MetadataRequest(topics=None)).topics
         groups = asker.newest(ListGroupsRequest()).groups
     return {t.name for t in topics if not t.is_internal} | {g.group_id for g in groups}

@@ -27,8 +27,8 @@ def scripted(responses, **newest):
     class Asker(leftovers.Asker):
         sent = []  # noqa: RUF012
 
-        def __init__(self, _host, _port, terms=None):
-            type(self).terms = terms
+        def __init__(self, _host, _port, connector):
+            type(self).connector = connector
             tops = {key: newest.get(api.name, 99) for key, api in API_TABLE.items()}
             self.served = {key: range(top + 1) for key, top in tops.items() if top >= 0}
 

@@ -18,7 +18,7 @@ from kbroker.compat.guard import Guard, Unsafe
 from kbroker.compat.leftovers import Asker
 from kbroker.compat.login import Login
 from kbroker.compat.marks import Access
-from kbroker.compat.raw import RawClient, Terms
+from kbroker.compat.raw import Connector
 from kbroker.compat.reports.results import Check, Difference, Field, Outcome
 from kbroker.testing import broker as own_broker
 from kbroker.wire.messages.describe_user_scram_credentials import (
@@ -94,18 +94,22 @@ def test_a_request_before_the_login_may_be_refused_in_any_way_but_not_served(err
 
 @pytest.mark.parametrize("is_disposable", [False, True])
 def test_acls_on_the_cluster_or_on_all_topics_are_set_only_if_it_is_disposable(
-    monkeypatch, tmp_path, is_disposable
+    tmp_path, is_disposable
 ):
     path = tmp_path / "client.properties"
     path.write_text(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=a\nsasl.password=b\n"
     )
     guard = Guard("-mark-", is_disposable=is_disposable)
-    monkeypatch.setattr(RawClient, "terms", Terms(guard, Login(str(path)), 1))
+    connector = Connector(guard, Login(str(path)), 1)
     target = Target(None, {}, 1, {}, {})  # it lacks DeleteAcls, so no trial is sent
     names = [one.name for one in secured_scenarios()]
     shared = [name for name in names if name.startswith(("rights.cluster_", "acls.filtered"))]
-    held = [one.name for one in secured_scenarios() if DISPOSABLE in why_not_runnable(one, target)]
+    held = [
+        one.name
+        for one in secured_scenarios()
+        if DISPOSABLE in why_not_runnable(one, target, connector)
+    ]
     assert shared
     assert held == ([] if is_disposable else shared)
 
@@ -115,7 +119,7 @@ def secured():
     """Provide the arguments that reach a broker with an authorizer, and an admin's connection."""
     with own_broker(secure=True, settings={"connections.max.reauth.ms": 600_000}) as kafka:
         path, address = Path(kafka.secure_dir, "admin.properties"), Address.parse(kafka.bootstrap)
-        with Asker(address.host, address.port, login=Login(str(path))) as admin:
+        with Asker(address.host, address.port, Connector(None, Login(str(path)))) as admin:
             yield (kafka.bootstrap, f"--command-config={path}"), admin
 
 

@@ -7,7 +7,6 @@ import pytest
 from kbroker.compat import leftovers
 from kbroker.compat.brokers import Address
 from kbroker.compat.leftovers import PATIENCE_S, TOPICS_AT_ONCE, remove
-from kbroker.compat.raw import RawClient
 from kbroker.wire.api_keys import ApiKey
 
 from .messages import built
@@ -70,7 +69,8 @@ def cluster(monkeypatch):
     cluster = Cluster()
 
     class Asker(leftovers.Asker):
-        def __init__(self, _host, port, terms):
+        def __init__(self, _host, port, connector):
+            self.connector = connector
             if port == cluster.unreachable:
                 raise ConnectionRefusedError("down")
             self._node, self.served = port, dict.fromkeys(ApiKey, range(99))
@@ -81,7 +81,6 @@ def cluster(monkeypatch):
         def __exit__(self, *_):
             pass
 
-    monkeypatch.setattr(RawClient, "terms", None)
     monkeypatch.setattr(leftovers, "Asker", Asker)
     monkeypatch.setattr(leftovers, "time", cluster)
     return cluster

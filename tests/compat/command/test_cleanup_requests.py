@@ -5,7 +5,7 @@ import pytest
 from kbroker.compat import leftovers
 from kbroker.compat.brokers import Address
 from kbroker.compat.guard import Guard
-from kbroker.compat.raw import RawClient, Terms
+from kbroker.compat.raw import Connector
 
 from .scripted import Clock, scripted
 
@@ -14,7 +14,6 @@ OWN = "a-mark-1"
 
 @pytest.fixture
 def serve(monkeypatch):
-    monkeypatch.setattr(RawClient, "terms", None)
     monkeypatch.setattr(leftovers, "time", Clock())
 
     def start(responses, **newest):
@@ -136,7 +135,7 @@ def test_cleanup_reports_names_that_remain_after_its_time_limit(serve):
         "ListGroups": {"groups": [{"group_id": "g-mark-"}]},
         "ListConfigResources": {"config_resources": [{"resource_name": "c-mark-"}]},
     }
-    left = leftovers.remove(serve(responses), "mark", Terms(Guard(""), None, 1))
+    left = leftovers.remove(serve(responses).through(Connector(Guard(""), None, 1)), "mark")
     assert left == ["t-mark-", "g-mark-", "the configs of c-mark-"]
     assert 3 <= leftovers.time.now < 5
 

@@ -3,12 +3,13 @@
 import pytest
 
 from kbroker.compat import login
+from kbroker.compat.brokers import Address
 from kbroker.compat.command import testing
 from kbroker.compat.command.plan import Events, RunPlan
 from kbroker.compat.command.target import Target
 from kbroker.compat.guard import Guard
 from kbroker.compat.marks import Needs, Sees
-from kbroker.compat.raw import RawClient, Terms
+from kbroker.compat.raw import Connector
 from kbroker.compat.reports.results import Difference, Field
 from kbroker.wire.api_keys import ApiKey
 
@@ -32,7 +33,7 @@ class Item:
 
     def pytest_runtest_protocol(self, item, nextitem):
         self.session.ran.append((item, nextitem, self.session.timer))
-        RawClient.terms.guard.refusal += self._refusal
+        self.session.connector.guard.refusal += self._refusal
         difference = Difference(step="", fields=self._fields)
         self.session.tests.conclude(differing("a.b/test_a", difference))
 
@@ -46,7 +47,8 @@ class Session:
     def __init__(self, folder):
         self.config = self.option = self
         self.doubts, self.ran = doubts(), []
-        target = Target("the broker", {}, 1, {}, {ApiKey.CREATE_TOPICS: range(8)})
+        self.connector = Connector(Guard("-mark-"), None, 1)
+        target = Target(Address(1, "a"), {}, 1, {}, {ApiKey.CREATE_TOPICS: range(8)})
         self.plan = RunPlan(folder=folder, release="4.4", areas=[], words=[], target=target)
         self.plan.request_timeout_s = 8
 
@@ -65,7 +67,7 @@ class Session:
         self.items, events = items, Events(self.plan)
         for item in items:
             item.session = self
-        self.tests = testing._Tests(self.plan, self.doubts, run_jobs)
+        self.tests = testing._Tests(self.plan, self.connector, self.doubts, run_jobs)
         assert self.tests.pytest_runtestloop(self)
         self.events = events.new()
         return [(c.outcome, c.reason) for kind, some in self.events if kind == "done" for c in some]
@@ -74,7 +76,6 @@ class Session:
 @pytest.fixture
 def session(monkeypatch, tmp_path):
     monkeypatch.setattr(login, "chosen", lambda: None)
-    monkeypatch.setattr(RawClient, "terms", Terms(Guard("-mark-"), None, 1))
     monkeypatch.setattr(testing, "signal", session := Session(tmp_path))
     return session
 
@@ -84,7 +85,8 @@ RAN = ("different", "")
 
 def test_a_test_runs_against_the_target_under_a_timer_that_stops_after_it(session):
     assert session.run(item := Item(BEHAVIOUR)) == [RAN]
-    assert (session.bootstrap, session.timer) == ("the broker", (0,))
+    assert (session.bootstrap.bootstrap, session.timer) == ("a:1", (0,))
+    assert session.bootstrap.connector is session.connector
     assert session.ran == [(item, session, (2, 2))]
     assert [kind for kind, checks in session.events if checks] == ["planned", "started", "done"]
 

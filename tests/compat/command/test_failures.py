@@ -13,7 +13,7 @@ from kbroker.compat.brokers import Address
 from kbroker.compat.command import watching
 from kbroker.compat.guard import Guard
 from kbroker.compat.kit.waiting import until
-from kbroker.compat.raw import RawClient, Terms
+from kbroker.compat.raw import Connector
 
 from .running import checks, compat, in_this_process, names_on, started
 
@@ -87,9 +87,12 @@ def test_a_broker_that_fails_during_the_run_is_not_blamed_for_differences(
 
 
 def test_one_probe_without_a_response_shows_that_the_broker_hangs(monkeypatch):
-    monkeypatch.setattr(RawClient, "terms", Terms(Guard(""), None, 0.1))
+    connector = Connector(Guard(""), None, 0.1)
     monkeypatch.setattr(watching, "FAILURES_MAX", 0)
-    with fake_broker(None) as address, watching.Watch(Address.parse(address)) as watch:
+    with (
+        fake_broker(None) as address,
+        watching.Watch(Address.parse(address).through(connector)) as watch,
+    ):
         assert until(lambda: watch.failure) == "does not respond"
 
 

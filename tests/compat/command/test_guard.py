@@ -5,6 +5,7 @@ from contextlib import nullcontext
 
 import pytest
 
+from kbroker.compat.brokers import Address
 from kbroker.compat.command.target import Target
 from kbroker.compat.guard import (
     METADATA_TOPIC_ID,
@@ -14,7 +15,7 @@ from kbroker.compat.guard import (
     Guard,
     Unsafe,
 )
-from kbroker.compat.raw import RawClient, Terms
+from kbroker.compat.raw import Connector, RawClient
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.schema import tagged, untagged
 
@@ -185,7 +186,7 @@ def test_offsets_are_committed_in_transactions_only_if_the_broker_verifies_them(
 ):
     target = Target(None, {}, 1, {}, {ApiKey.TXN_OFFSET_COMMIT: range(newest + 1)})
     target.settings["transaction.partition.verification.enable"] = setting, 4
-    guard = target.terms("a", 1, is_disposable=False).guard
+    guard = target.connector("a", 1, is_disposable=False).guard
     with nullcontext() if passes else pytest.raises(Unsafe, match="hanging transaction"):
         guard.check(frame("TXN_OFFSET_COMMIT", 3, group_id="g-ar-", transactional_id="t-ar-"))
 
@@ -265,15 +266,22 @@ def test_log_directories_and_quotas_show_nothing_foreign(guard):
     assert screened(guard, "DESCRIBE_CLIENT_QUOTAS", entries=[{}]).entries == []
 
 
-def test_a_connection_sends_no_byte_of_what_the_guard_refuses(guard, monkeypatch):
-    monkeypatch.setattr(RawClient, "terms", Terms(guard, None, 5))
+def test_a_connection_sends_no_byte_of_what_the_guard_refuses(guard):
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        with RawClient(*listener.getsockname()) as raw:
+        with Connector(guard, None, 5).connect(*listener.getsockname()) as raw:
             with pytest.raises(Unsafe):
                 raw.send_bytes(REFUSED["a second frame"])
             raw.send_bytes(ALLOWED["own topic"])
         with listener.accept()[0] as served, served.makefile("rb") as received:
             assert received.read() == ALLOWED["own topic"]
+
+
+def test_a_broker_that_was_given_no_connector_is_guarded():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        with pytest.raises(TypeError, match="connector"):
+            RawClient(*listener.getsockname())
+        with Address(listener.getsockname()[1]).connect() as raw, pytest.raises(Unsafe):
+            raw.send_bytes(ALLOWED["own topic"])
 
 
 def test_internal_topics_brokers_and_a_disposable_brokers_quotas_stay_visible(guard):

@@ -392,13 +392,12 @@ def test_a_failed_comparison_is_reduced_to_its_kinds_of_mismatch(expected, actua
 
 TESTS = """
 import pytest
-from kbroker.compat.raw import RawClient
 from kbroker.compat.served import NotServed
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 def make_topic(): raise OSError("no")
 def test_passes(): pass
-def test_fails():
-    RawClient.latest = ApiVersionsRequest(), 0, ApiVersionsResponse(error_code=35)
+def test_fails(connector):
+    connector.latest = ApiVersionsRequest(), 0, ApiVersionsResponse(error_code=35)
     came = 4
     assert came == 3
 def test_unprepared(): make_topic()
@@ -418,7 +417,12 @@ from pathlib import Path
 from kbroker.compat.command import pytest_checks
 checks, folder = [], Path(sys.argv[1])
 pytest_checks.SUITE = folder
-pytest.main([str(folder), f"--rootdir={folder}"], plugins=[pytest_checks.Observer(checks.append)])
+from kbroker.compat.raw import Connector
+class Observer(pytest_checks.Observer):
+    @pytest.fixture
+    def connector(self): return self._connector
+observer = Observer(Connector(None), checks.append)
+pytest.main([str(folder), f"--rootdir={folder}"], plugins=[observer])
 (folder / "checks").write_bytes(pickle.dumps(checks))
 """
 

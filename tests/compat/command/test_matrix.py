@@ -127,12 +127,11 @@ def test_skips(client):
 
 
 AFTER_A_RESPONSE = """
-from kbroker.compat.raw import RawClient
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse, MetadataResponseTopic
 
-def test_fails():
+def test_fails(pytestconfig):
     response = MetadataResponse(topics=[MetadataResponseTopic(name="payroll")])
-    RawClient.latest = MetadataRequest(topics=None), 1, response
+    pytestconfig.option.connector.latest = MetadataRequest(topics=None), 1, response
     raise OSError("it broke")
 """
 

@@ -7,6 +7,7 @@ import pytest
 from kbroker.compat.brokers import Address
 from kbroker.compat.command.matrix import Matrix
 from kbroker.compat.plugin import LEFT_BEHIND
+from kbroker.compat.raw import Connector
 from kbroker.compat.reports.results import Check, Outcome
 
 
@@ -27,7 +28,7 @@ class Session:
         self.getoption = {"matrix": [path], "bootstrap": Address.parse("127.0.0.1:1")}.get
         observers = []
         self.pluginmanager, self.register = self, observers.append
-        self.matrix = Matrix(self, lambda _: True, LEFT_BEHIND)
+        self.matrix = Matrix(self, Connector(None), lambda _: True, LEFT_BEHIND)
         (self._observer,) = observers
         self._path = path
 

@@ -12,7 +12,7 @@ from kbroker.compat.differential.scenarios import all_scenarios
 from kbroker.compat.fatal import FatalRequest
 from kbroker.compat.kit.waiting import WaitTimeout, comes_to
 from kbroker.compat.marks import Timed, Unsent
-from kbroker.compat.raw import RawClient
+from kbroker.compat.raw import Connector
 from kbroker.compat.reports.impact import leaf
 from kbroker.compat.reports.results import Field, Obstacle
 from kbroker.compat.reports.stock_clients import APIS
@@ -44,9 +44,8 @@ def coordinate():
 
 @pytest.fixture
 def observer(monkeypatch, request):
-    monkeypatch.setattr(RawClient, "latest", "of an earlier test")
     monkeypatch.setattr(pytest_checks, "SUITE", Path(__file__).parent)
-    made = pytest_checks.Observer(None)
+    made = pytest_checks.Observer(Connector(None, latest="of an earlier test"), None)
     made.item = request.node
     return made
 
@@ -137,7 +136,7 @@ def test_a_failure_has_its_own_comparison_statement_and_last_request(
     observer, operator, expected, kind
 ):
     def test():
-        RawClient.latest = MetadataRequest(), 4, None
+        observer._connector.latest = MetadataRequest(), 4, None
         observer.pytest_assertrepr_compare(operator, [], None)
         throw(AssertionError())
 

@@ -20,7 +20,7 @@ from kbroker.compat.command.redacting import redact
 from kbroker.compat.guard import Guard
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.login import Login
-from kbroker.compat.raw import RawClient, Terms
+from kbroker.compat.raw import Connector
 from kbroker.compat.reports.results import Check, Difference, Field, Run
 from kbroker.testing import broker as own_broker
 from kbroker.testing import cluster
@@ -155,9 +155,9 @@ def test_a_raw_connection_renews_its_session_only_when_no_response_is_due(tmp_pa
             return -1 if len(lifetimes) == 1 else lifetimes[-1]
 
         monkeypatch.setattr(login, "authenticate", with_a_session_that_ends_at_once)
-        monkeypatch.setattr(RawClient, "terms", Terms(Guard("-mark-"), login, 120))
+        connector = Connector(Guard("-mark-"), login, 120)
         address, request = Address.parse(kafka.bootstrap), ApiVersionsRequest()
-        with RawClient(address.host, address.port) as raw:
+        with address.through(connector).connect() as raw:
             first = raw.send(request, 0)
             raw._renew_at = 0
             second = raw.send(request, 0)

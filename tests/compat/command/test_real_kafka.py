@@ -23,9 +23,9 @@ from kbroker.compat.differential.secured import (
 )
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to, until
-from kbroker.compat.raw import RawClient
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from tests.interop.quorum.nodes import nodes, started
+from tests.kit.unguarded import connect_unguarded
 
 from .running import compat
 
@@ -50,7 +50,9 @@ def start(request):
     def start_one(broker):
         request.addfinalizer(broker.wipe)
         broker.start()
-        with RawClient(broker.host, broker.port) as raw:  # 3.4 responds before it lists itself
+        with connect_unguarded(
+            broker.host, broker.port
+        ) as raw:  # 3.4 responds before it lists itself
             until(lambda: broker_count(raw))
         return broker
 
@@ -96,7 +98,7 @@ def test_a_cluster_of_three_nodes_is_not_blamed(tmp_path):
     cluster = nodes(tmp_path, ours=frozenset(), settings=settings)
     with started(cluster):
         for node in cluster:
-            with RawClient(node.host, node.port) as raw:
+            with connect_unguarded(node.host, node.port) as raw:
                 comes_to(partial(broker_count, raw), 3)
         ended = compat(tmp_path, cluster[0].bootstrap)
     assert_not_blamed(ended)
@@ -129,7 +131,7 @@ def test_a_listener_with_sasl_is_not_blamed(start, tmp_path):
 
 def test_the_topics_groups_and_transactions_of_others_are_not_blamed(start, tmp_path):
     broker = start(ApacheKafka(tmp_path / "kafka", SETTINGS))
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         for name in ("orders", "t", "missing"):  # checks use the last two as names of nothing
             make_topic(raw, name, 2, retention_ms=str(LONG_MS))
             assert not produce(raw, name, batch(b"theirs")).error_code

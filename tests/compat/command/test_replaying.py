@@ -15,8 +15,9 @@ from kbroker.compat.differential.peer import Entry
 from kbroker.compat.differential.recording import Recording
 from kbroker.compat.differential.scenario_runner import Observations
 from kbroker.compat.differential.scenarios import Scenario
+from kbroker.compat.guard import Guard
 from kbroker.compat.marks import Needs
-from kbroker.compat.raw import RawClient
+from kbroker.compat.raw import Connector
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.fetch import FetchRequest
@@ -41,7 +42,7 @@ class Replay:
 
     def __init__(self, patch, folder):
         self.scenarios, self.theirs, self.ours, self.seconds = [PLAIN], [READ], observed([READ]), 0
-        self.sent, self.clock = [], Clock()
+        self.sent, self.connectors, self.clock = [], [], Clock()
         target = Target(Advertised(1, "a", "a:1"), {}, 1, {1: ("a", 1)}, dict(SERVED))
         self.plan = RunPlan(
             folder=folder, release="4.4", areas=[], words=[], target=target, seed="s"
@@ -58,13 +59,14 @@ class Replay:
         return Recording("Kafka", "", "", {}, SERVED, recorded)
 
     def _run_scenario(self, scenarios, sides, _versions, seed, at_once):
+        self.connectors.append(sides["r"].connector)
         assert (list(sides), seed, at_once) == (["r"], "s", 1)  # the guard's mark is "-sr-"
         self.sent += [one.name for one in scenarios]
         self.clock.sleep(self.seconds)
         return [{"r": self.ours}]
 
     def outcomes(self):
-        for jobs in replaying.Replays(self.plan, find_release("4.4")).jobs():
+        for jobs in replaying.Replays(self.plan, Connector(Guard("")), find_release("4.4")).jobs():
             for job in jobs:
                 job()
         (first, started), (second, checks) = self.events.new()
@@ -164,7 +166,7 @@ def test_jobs_that_would_disturb_each_other_run_in_separate_phases(
         found.append(" ".join(replay.sent))
         replay.sent.clear()
 
-    def with_tests(_plan, _doubts, _folders, run):
+    def with_tests(_plan, _connector, _doubts, _folders, run):
         run([lambda: replay.sent.append("test")], [lambda: replay.sent.append("slow")])
 
     found, plan = [], replay.plan
@@ -175,11 +177,10 @@ def test_jobs_that_would_disturb_each_other_run_in_separate_phases(
         replace(PLAIN, name="a.keeps"),
     ]
     (plan.folder / "plan").write_bytes(pickle.dumps(plan))
-    monkeypatch.setattr(RawClient, "terms", None)
     monkeypatch.setattr(worker.os, "fork", lambda: 1)
     monkeypatch.setattr(worker.apache, "choose", id)
     monkeypatch.setattr(worker, "_side_by_side", side_by_side)
     monkeypatch.setattr("kbroker.compat.command.testing.with_tests", with_tests)
     worker.main(plan.folder)
     assert found + replay.sent == phases
-    assert RawClient.terms.guard.is_disposable is is_disposable
+    assert {one.guard.is_disposable for one in replay.connectors} == {is_disposable}

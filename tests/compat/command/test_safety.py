@@ -16,12 +16,12 @@ from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import until
 from kbroker.compat.leftovers import Asker
-from kbroker.compat.raw import RawClient
 from kbroker.compat.tree import tree_of
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.describe_configs import DescribeConfigsResource
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
+from tests.kit.unguarded import connect_unguarded
 
 from .running import checks, compat, names_on, started
 
@@ -53,7 +53,7 @@ def inhabited(tmp_path):
     broker = Kbroker(tmp_path / "broker", SETTINGS)
     broker.start()
     try:
-        with Asker(broker.host, broker.port) as asker:
+        with Asker(broker.host, broker.port, broker.connector) as asker:
             for topic in TOPICS:
                 asker.newest(request_for.create_topic(topic, configs={"retention.ms": "-1"}))
                 until(lambda name=topic: _produced(asker, name))
@@ -107,7 +107,7 @@ def state_of(broker):
     requests = [API_TABLE[key].request(**one) for key, one in fields.items()]
     requests += [request_for.metadata(*TOPICS, allow_auto_topic_creation=False)]
     requests += [request_for.list_offset(name, at) for name in TOPICS for at in (-2, -1)]
-    with Asker(broker.host, broker.port) as asker:
+    with Asker(broker.host, broker.port, broker.connector) as asker:
         found = [tree_of(asker.newest(one), asker.version(type(one))) for one in requests]
     del found[0]["finalized_features_epoch"]  # an offset of the metadata log
     loggers = found[1]["results"][2]
@@ -148,9 +148,8 @@ def test_a_disposable_run_sends_what_the_default_run_withholds(new_broker, tmp_p
     assert ended.status == 0
 
 
-def test_the_guard_learns_the_ids_of_other_peoples_topics(broker, unique, monkeypatch):
-    monkeypatch.setattr(RawClient, "terms", None)
-    with RawClient(broker.host, broker.port) as raw:
+def test_the_guard_learns_the_ids_of_other_peoples_topics(broker, unique):
+    with connect_unguarded(broker.host, broker.port) as raw:
         topic_id = make_topic(raw, unique("topic"))
     assert topic_id in survey(broker.host, broker.port, 60).foreign_topic_ids
 

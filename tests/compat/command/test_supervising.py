@@ -9,6 +9,7 @@ from contextlib import nullcontext
 
 import pytest
 
+from kbroker.compat.brokers import Address
 from kbroker.compat.command import main, progress, rounds, supervising
 from kbroker.compat.command.plan import DONE, PLANNED, STARTED, Events, RunPlan
 from kbroker.compat.command.target import Target
@@ -37,7 +38,7 @@ class Stage:
         self.steps = [*BEGUN, done(FIRST), done(SECOND)]
         self.watch = Watch(None)
         self.watch._run, self.watch.settle = int, lambda: self.calls.append("settle")
-        target = Target(None, {}, 1, {}, {}, foreign_names=frozenset({"orders"}))
+        target = Target(Address(1), {}, 1, {}, {}, foreign_names=frozenset({"orders"}))
         for module in (main, rounds, supervising, progress):
             patch.setattr(module, "time", self.clock)
         patch.setattr(supervising.subprocess, "Popen", self._start)
@@ -55,9 +56,9 @@ class Stage:
             self.plan = pickle.load(file)
         return self
 
-    def _remove(self, _broker, session, terms):
+    def _remove(self, broker, session):
         self.calls.append("remove")
-        self.session, self.terms = session, terms
+        self.session, self.connector = session, broker.connector
         return ["a topic"]
 
     def wait(self, timeout=None):
@@ -103,7 +104,7 @@ def test_the_options_reach_the_worker_and_the_cleanup_stays_guarded(stage):
     plan = stage.plan
     assert (plan.at_once, plan.request_timeout_s, plan.is_long, plan.is_disposable) == (3, 7, 1, 1)
     assert plan.areas == ["fetch", "groups", "topics"]
-    assert (stage.terms.guard.is_disposable, stage.terms.timeout_max_s) == (False, 7)
+    assert (stage.connector.guard.is_disposable, stage.connector.timeout_max_s) == (False, 7)
 
 
 @pytest.mark.parametrize(
@@ -152,7 +153,10 @@ def test_a_failed_broker_ends_the_run_and_gets_a_short_guarded_cleanup(
     ended = stage.run(f"--request-timeout={timeout_s}", "--disposable")
     assert ended.report["ended"] == "the broker at 127.0.0.1:1 is gone; this began during a.b"
     assert ended.outcomes() == {FIRST: ("equal", ""), SECOND: ("not judged", "the run ended early")}
-    assert (stage.terms.timeout_max_s, stage.terms.guard.is_disposable) == (last_try_s, False)
+    assert (stage.connector.timeout_max_s, stage.connector.guard.is_disposable) == (
+        last_try_s,
+        False,
+    )
 
 
 def test_a_failed_worker_makes_the_run_incomplete_and_its_last_words_are_redacted(stage):

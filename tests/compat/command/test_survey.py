@@ -4,7 +4,8 @@ import pytest
 
 from kbroker.compat import login
 from kbroker.compat.command import target
-from kbroker.compat.raw import RawClient
+from kbroker.compat.differential.scenario_runner import Side
+from kbroker.compat.raw import Connector
 from kbroker.wire.errors import ProtocolError
 
 from .scripted import scripted
@@ -73,7 +74,7 @@ def test_existing_topics_and_groups_are_foreign_and_so_are_the_ids_of_internal_t
     found = survey({"Metadata": ONE | {"topics": topics}, "ListGroups": groups}, ListGroups=0)
     assert found.foreign_names == {"orders", "without-id", "readers"}
     assert target.Asker.sent[0][2].topics is None
-    guard = found.terms("a", 3, is_disposable=False).guard
+    guard = found.connector("a", 3, is_disposable=False).guard
     assert (guard.mark, guard.is_disposable) == ("-ar-", False)
     assert guard.foreign_topic_ids == {b"o" * 16, b"i" * 16}
     assert guard.foreign_names == found.foreign_names
@@ -86,14 +87,13 @@ def test_connections_get_the_login_the_timeout_the_routes_and_in_a_cluster_a_hom
     survey, nodes, home
 ):
     found = survey(listing(nodes))
-    terms = target.Asker.terms
-    assert terms == type(terms)(terms.guard, "the login", 5)
-    assert not terms.guard.is_disposable
-    assert RawClient.terms is None
-    terms = found.terms("a", 3, is_disposable=True)
-    assert terms == type(terms)(terms.guard, "the login", 3, {("a", 9): ("given", 9)}, home)
-    assert terms.guard.is_disposable
-    assert found.side == type(found.side)("a", 9, 7, found.served, {2: 8} if home else {})
+    connector = target.Asker.connector
+    assert connector == Connector(connector.guard, "the login", 5)
+    assert not connector.guard.is_disposable
+    connector = found.connector("a", 3, is_disposable=True)
+    assert connector == Connector(connector.guard, "the login", 3, {("a", 9): ("given", 9)}, home)
+    assert connector.guard.is_disposable
+    assert found.side(connector) == Side("a", 9, 7, found.served, {2: 8} if home else {}, connector)
 
 
 def test_features_and_settings_are_asked_for_only_in_versions_that_have_them(survey):

@@ -12,6 +12,7 @@ import pytest
 
 from kbroker.compat.compare import CLOSED, GARBLED
 from kbroker.compat.differential.peer import API_VERSIONS_V0, Peer
+from kbroker.compat.raw import Connector
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 
 if TYPE_CHECKING:
@@ -44,7 +45,14 @@ def test_a_connection_reset_before_the_request_is_recorded_as_closed(
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         threading.Thread(target=reset_after_one_answer, args=(listener,), daemon=True).start()
-        peer = Peer("127.0.0.1", listener.getsockname()[1], {18: range(5)}, "@", 0)
+        peer = Peer(
+            "127.0.0.1",
+            listener.getsockname()[1],
+            {18: range(5)},
+            "@",
+            0,
+            connector=Connector(None),
+        )
         peer.outcome("first", API_VERSIONS_V0, CONNECTION)
         poller = select.poll()
         poller.register(peer._clients[CONNECTION]._socket, 0)
@@ -72,7 +80,14 @@ def test_a_request_pipelined_behind_a_bad_response_is_not_recorded_as_silence(
 ) -> None:
     monkeypatch.setattr("kbroker.compat.differential.peer.TIMEOUT_S", 2)
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        peer = Peer("127.0.0.1", listener.getsockname()[1], {18: range(5)}, "@", 0)
+        peer = Peer(
+            "127.0.0.1",
+            listener.getsockname()[1],
+            {18: range(5)},
+            "@",
+            0,
+            connector=Connector(None),
+        )
         sent = [peer.send(step, ApiVersionsRequest(), 0) for step in "ab"]
         with listener.accept()[0] as served:
             served.sendall(responses)

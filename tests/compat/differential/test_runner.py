@@ -84,7 +84,7 @@ def test_comparing_with_a_recording_gives_the_same_result_as_the_live_broker(
 ) -> None:
     one, other = brokers
     path = tmp_path / "recording"
-    side = Side.of(one.host, one.port)
+    side = Side.of(one.host, one.port, one.connector)
     made = record(side, scenarios, software="this", settings=SETTINGS, seed="abcdef")
     write(made, path)
     recording = read(path)
@@ -100,7 +100,7 @@ def test_steps_and_scenarios_missing_from_a_recording_are_reported(
     brokers: list[BrokerProcess], scenarios: list[Scenario], tmp_path: Path
 ) -> None:
     broker = brokers[0]
-    side = Side.of(broker.host, broker.port)
+    side = Side.of(broker.host, broker.port, broker.connector)
     made = record(side, scenarios, software="this", settings={}, seed="fedcba")
     gone = made.scenarios["offsets.listed"].transcript.pop(3)
     del made.scenarios["topics.configs"]
@@ -134,7 +134,7 @@ def test_a_missing_response_on_both_sides_is_a_difference_unless_expected(
     silent = [Scenario("test.silent", (ProduceRequest,), run)]
     broker = brokers[0]
     if is_recorded:
-        side = Side.of(broker.host, broker.port)
+        side = Side.of(broker.host, broker.port, broker.connector)
         seed = "0a0b0c" if silence_expected else "0d0e0f"
         made = record(side, silent, software="this", settings={}, seed=seed)
         write(made, tmp_path / "recording")

@@ -9,13 +9,13 @@ from socketserver import BaseRequestHandler, ThreadingTCPServer
 from kbroker.compat.kit.frames import SIZE, sized
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.raw import RawClient
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.frame import parse_request_header, parse_response_header
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from tests.interop.quorum.nodes import nodes, started
+from tests.kit.unguarded import connect_unguarded
 
 THREE_NODES = {
     "inter.broker.listener.name": "INNER",
@@ -141,6 +141,6 @@ def three_behind_proxies(folder, plants):
                 }
             )
         stack.enter_context(started(cluster))
-        with RawClient(*proxy.server_address) as raw:
+        with connect_unguarded(*proxy.server_address) as raw:
             comes_to(lambda: len(raw.ask(MetadataRequest([]), 4, MetadataResponse).brokers), 3)
         yield proxy.bootstrap

@@ -9,7 +9,7 @@ import pytest
 
 from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.raw import ConnectionClosed, RawClient
+from kbroker.compat.raw import ConnectionClosed, Connector, RawClient
 from kbroker.security.authentication.sasl.scram import ScramClient
 from kbroker.security.authentication.sasl.unsecured_tokens import unsecured_token
 from kbroker.wire.api_keys import API_TABLE
@@ -66,7 +66,9 @@ def connect(node):
     with ExitStack() as stack:
 
         def connected(user=None):
-            client = stack.enter_context(Client(node.host, node.ports["SASL_PLAINTEXT"]))
+            client = stack.enter_context(
+                Client(node.host, node.ports["SASL_PLAINTEXT"], Connector(guard=None))
+            )
             assert user is None or client.log_in(user).error_code == 0
             return client
 

@@ -5,7 +5,7 @@ import pytest
 from kbroker.compat.behaviour.consumer_groups import Member, settle
 from kbroker.compat.behaviour.groups import commit, coordinate
 from kbroker.compat.behaviour.topic_requests import assert_none
-from kbroker.compat.raw import RawClient
+from tests.kit.unguarded import connect_unguarded
 
 
 @pytest.fixture
@@ -13,7 +13,7 @@ def member(broker, ours, new_topic, unique):
     """Provide the only member of a group that has committed one of three records."""
     topic, group = new_topic(), unique("group")
     ours("produce", topic, stdin="a\nb\nc\n")
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         coordinate(raw, group)
         member = Member(raw, group, [topic], "one")
         member.join()

@@ -13,7 +13,6 @@ from confluent_kafka import Producer
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.compat.raw import RawClient
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersRequest,
@@ -23,6 +22,7 @@ from kbroker.wire.messages.describe_producers import (
 from kbroker.wire.messages.produce import (
     ProduceResponse,
 )
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -85,14 +85,14 @@ def leave_behind(broker: Broker, topic: str, producer_id: int) -> None:
         is_transactional=True,
     )
     request = request_for.produce(topic, batch, transactional_id="nobody")
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         answer = raw.ask(request, 11, ProduceResponse)
     assert answer.responses[0].partition_responses[0].error_code == 0
 
 
 def open_in(broker: Broker, topic: str) -> int:
     request = DescribeProducersRequest(topics=[TopicRequest(name=topic, partition_indexes=[0])])
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         answer = raw.ask(request, 0, DescribeProducersResponse)
     producers = answer.topics[0].partitions[0].active_producers
     return sum(each.current_txn_start_offset >= 0 for each in producers)

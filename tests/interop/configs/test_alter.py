@@ -10,7 +10,6 @@ import pytest
 
 from kbroker.compat import apache
 from kbroker.compat.kit import request_for
-from kbroker.compat.raw import RawClient
 from kbroker.config import BrokerConfig
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.create_topics import (
@@ -22,11 +21,13 @@ from kbroker.wire.messages.incremental_alter_configs import (
 from tests.interop.configs.candidates import candidates
 from tests.interop.quorum.nodes import nodes, started
 from tests.kit.messages import set_configs
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.common.releases.release import ConfiguredResource
+    from kbroker.compat.raw import RawClient
     from tests.interop.quorum.nodes import Node
 
 
@@ -77,7 +78,7 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Node]]:
     ]
     with started(found):
         for node in found:
-            with RawClient(node.host, node.port) as client:
+            with connect_unguarded(node.host, node.port) as client:
                 client.ask(request_for.create_topic(TOPIC), 7, CreateTopicsResponse)
         yield found
 
@@ -85,7 +86,7 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Node]]:
 @pytest.fixture
 def brokers(pair: list[Node]) -> Iterator[list[RawClient]]:
     with ExitStack() as stack:
-        yield [stack.enter_context(RawClient(node.host, node.port)) for node in pair]
+        yield [stack.enter_context(connect_unguarded(node.host, node.port)) for node in pair]
 
 
 def answers(
@@ -178,7 +179,9 @@ def test_each_dynamic_key_is_accepted_in_the_same_scopes_as_by_apache_kafka(
         for text in (facts.default or "1", "neither a number nor a class")
     ]
     with ExitStack() as stack:
-        clients = [stack.enter_context(RawClient(each.host, getattr(each, port))) for each in pair]
+        clients = [
+            stack.enter_context(connect_unguarded(each.host, getattr(each, port))) for each in pair
+        ]
         ours, theirs = (answers(client, ResourceType.BROKER, name, changes) for client in clients)
 
     def is_intended(key: str, one: Answer, other: Answer) -> bool:

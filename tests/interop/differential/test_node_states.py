@@ -18,7 +18,6 @@ from kbroker.compat.differential.config_requests import DELETE, SET, alter, desc
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import TIMEOUT_S, comes_to, until
-from kbroker.compat.raw import RawClient
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
@@ -28,6 +27,7 @@ from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest
 from tests.interop.quorum.node_requests import listed_brokers
 from tests.interop.quorum.nodes import BROKER, CONTROLLER, ONE_REPLICA, nodes, started
 from tests.kbroker.broker.node.fencing import fence_together
+from tests.kit.unguarded import connect_unguarded
 from tests.sim.simulator.broker import Caller
 
 if TYPE_CHECKING:
@@ -92,7 +92,7 @@ def clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Cluster]
 
 
 def call(node: Node, request: Message, version: int) -> Any:
-    with RawClient(node.host, node.port) as client:
+    with connect_unguarded(node.host, node.port) as client:
         return client.ask(request, version, API_TABLE[request.API_KEY or 0].response)
 
 

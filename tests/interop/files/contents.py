@@ -68,6 +68,7 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesResponse,
 )
 from tests.interop.files.seen import BROKER, CLIENT_METRICS, GROUP, TOPIC, finalized
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
@@ -148,9 +149,8 @@ class Contents:
 
     @staticmethod
     def _raw(broker: BrokerProcess) -> RawClient:
-        from kbroker.compat.raw import RawClient
 
-        return RawClient(broker.host, broker.port)
+        return connect_unguarded(broker.host, broker.port)
 
     def _continue_sequence(self, raw: RawClient) -> None:
         """Make an idempotent producer repeat its last batch, try a gap, and continue."""

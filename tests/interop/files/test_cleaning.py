@@ -13,16 +13,17 @@ from kbroker.compat.behaviour.compacting import EAGER, ROLL, Topic, compacted_to
 from kbroker.compat.behaviour.topic_requests import await_leaders
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.waiting import TIMEOUT_S, comes_to
-from kbroker.compat.raw import RawClient
 from kbroker.storage.checkpoint.checkpoint_files import CLEANER_OFFSET_CHECKPOINT, read_offsets
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.record.compression import Codec
 from tests.interop.files.dumping import dump
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.compat.brokers import BrokerProcess
+    from kbroker.compat.raw import RawClient
 
 pytestmark = pytest.mark.full
 
@@ -49,7 +50,7 @@ def test_kbroker_and_apache_kafka_each_continue_the_others_compaction(
         broker = (first, second)[turn % 2](tmp_path, SETTINGS)
         try:
             broker.start()
-            with RawClient(broker.host, broker.port) as raw:
+            with connect_unguarded(broker.host, broker.port) as raw:
                 if topic is None:
                     topic = compacted_topic(raw, "t", CONFIG)
                 await_leaders(raw, "t", 1)

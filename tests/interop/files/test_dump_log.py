@@ -16,8 +16,8 @@ from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.clients.member import Member, await_that, shared_out
 from kbroker.compat.clients.records import CODECS, Position, Record, now_ms, sample_records
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.compat.raw import RawClient
 from tests.interop.files.dumping import dump
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -57,7 +57,7 @@ def traffic(
 def make_traffic(broker: BrokerProcess, java_classes: Path, *, kill: bool) -> Traffic:
     """Send a broker traffic of every kind, and stop it."""
     records = send_all_kinds(broker.bootstrap)
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         coordinate(raw, "simple")
     use_groups(broker.bootstrap, java_classes)
     if kill:

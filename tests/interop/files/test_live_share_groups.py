@@ -18,7 +18,7 @@ from kbroker.compat.behaviour.topic_requests import assert_none, make_topic, pro
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.raw import RawClient
+from tests.kit.unguarded import connect_unguarded
 
 pytestmark = pytest.mark.full
 
@@ -57,7 +57,7 @@ def test_share_group_members_continue_when_kbroker_and_apache_kafka_swap(tmp_pat
     for turn, kind in enumerate((Kbroker, ApacheKafka, Kbroker)):
         broker = kind(tmp_path, SETTINGS)
         broker.start()
-        with RawClient(broker.host, broker.port) as raw:
+        with connect_unguarded(broker.host, broker.port) as raw:
             try:
                 coordinate(raw, "any")
                 if member is not None:

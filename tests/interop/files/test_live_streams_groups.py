@@ -8,13 +8,13 @@ from kbroker.compat.behaviour.groups import commit, coordinate, fetch_offsets
 from kbroker.compat.behaviour.topic_requests import assert_none, make_topic
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.raw import RawClient
 from kbroker.wire.messages import streams_group_heartbeat as wire
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.streams_group_describe import (
     StreamsGroupDescribeRequest,
     StreamsGroupDescribeResponse,
 )
+from tests.kit.unguarded import connect_unguarded
 
 pytestmark = pytest.mark.full
 
@@ -100,7 +100,7 @@ def test_streams_group_members_continue_when_kbroker_and_apache_kafka_swap(tmp_p
         broker = kind(tmp_path, SETTINGS)
         try:
             broker.start()
-            with RawClient(broker.host, broker.port) as raw:
+            with connect_unguarded(broker.host, broker.port) as raw:
                 coordinate(raw, "any")
                 if groups is not None:
                     groups.go_on(raw)

@@ -21,10 +21,10 @@ from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.clients.records import assert_same, sample_records
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
-from kbroker.compat.raw import RawClient
 from kbroker.compat.tool_process import run_tool
 from kbroker.wire.errors import ErrorCode
 from tests.interop.tmpfs import tmpfs
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.brokers import BrokerProcess
     from kbroker.compat.clients.records import Record
+    from kbroker.compat.raw import RawClient
 
 pytestmark = pytest.mark.full
 
@@ -94,7 +95,7 @@ class Writer:
 
 def test_twenty_log_directory_moves_under_load_lose_no_record(two: TwoDirectories) -> None:
     broker = two.broker
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         make_topic(raw, "moves", PARTITIONS, segment_bytes=str(SEGMENT_BYTES))
         with Writer(broker.bootstrap, "moves") as writer:
             for _ in range(MOVES):
@@ -124,7 +125,7 @@ def test_kafkas_reassignment_tool_moves_a_partition_between_log_directories(
     two: TwoDirectories, tmp_path: Path
 ) -> None:
     broker = two.broker
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         make_topic(raw, "tools", 1)
         for offset in range(50):
             assert produce_one(raw, "tools", 0, bytes(1000)) == (ErrorCode.NONE, offset)
@@ -178,7 +179,7 @@ def test_kbroker_and_apache_kafka_take_over_each_others_two_log_directories(
         broker = two.broker
         try:
             broker.start()
-            with RawClient(broker.host, broker.port) as raw:
+            with connect_unguarded(broker.host, broker.port) as raw:
                 for topic in sent:
                     await_leaders(raw, topic, PARTITIONS)
                 for topic, records in sent.items():
@@ -222,7 +223,7 @@ def test_a_full_file_system_refuses_writes_and_recovers_once_space_is_free(
     written: dict[int, list[int]] = {0: [], 1: []}
     broker.start()
     try:
-        with RawClient(broker.host, broker.port) as raw:
+        with connect_unguarded(broker.host, broker.port) as raw:
             make_topic(raw, "full", 2, segment_bytes=str(1 << 20))
             full = next(i for i in range(2) if lies(raw, "full", i) == {two.second: False})
             refused = 0
@@ -250,7 +251,7 @@ def test_a_full_file_system_refuses_writes_and_recovers_once_space_is_free(
             until(lambda: not list(small.glob("*-delete")))
         ballast.write_bytes(b"")
         fill_up(ballast)
-        with RawClient(broker.host, broker.port) as raw:
+        with connect_unguarded(broker.host, broker.port) as raw:
             assert alter(raw, two.second, "full", full) in (
                 ErrorCode.NONE,
                 ErrorCode.KAFKA_STORAGE_ERROR,

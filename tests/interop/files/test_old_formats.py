@@ -27,7 +27,6 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.brokers import REPOSITORY, ApacheKafka, Kbroker
 from kbroker.compat.clients.java_client import JavaClient
 from kbroker.compat.kit import request_for
-from kbroker.compat.raw import RawClient
 from kbroker.storage.record.any_format import SIZE_MIN, header_of
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsResponse,
@@ -41,12 +40,14 @@ from tests.interop.files.old_formats import (
     lay_out,
     old_segments,
 )
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
     from kbroker.compat.brokers import BrokerProcess
+    from kbroker.compat.raw import RawClient
 
 pytestmark = [pytest.mark.java, pytest.mark.own_broker]
 
@@ -102,7 +103,7 @@ def folders(maker: Maker, tmp_path_factory: pytest.TempPathFactory) -> dict[str,
     broker = ApacheKafka(bare, SETTINGS)
     try:
         broker.start()
-        with RawClient(broker.host, broker.port) as raw:
+        with connect_unguarded(broker.host, broker.port) as raw:
             for topic in TOPICS:
                 make_topic(raw, topic)
         broker.stop()
@@ -143,7 +144,7 @@ def test_kbroker_and_apache_kafka_serve_the_same_records_from_old_format_logs(
         broker = kind(folder, SETTINGS)
         try:
             broker.start()
-            with RawClient(broker.host, broker.port) as raw:
+            with connect_unguarded(broker.host, broker.port) as raw:
                 for topic in TOPICS:
                     await_leaders(raw, topic, 1)
                 served.append({topic: look(raw, topic) for topic in TOPICS})
@@ -246,7 +247,7 @@ def read_by_java(classes: Path, broker: BrokerProcess) -> None:
     """Read the topic with Java's consumer, which checks every CRC."""
     java = JavaClient(classes)
     try:
-        with RawClient(broker.host, broker.port) as raw:
+        with connect_unguarded(broker.host, broker.port) as raw:
             start = list_offset(raw, "all", EARLIEST).offset
         found = java.read(broker.bootstrap, {"all": END - start})["all"]
         assert [record.offset for record in found] == list(range(start, END))

@@ -6,8 +6,8 @@ from kbroker.compat.behaviour.idempotent_producer import Producer
 from kbroker.compat.behaviour.topic_requests import await_leaders, make_topic, produce
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
+from tests.kit.unguarded import connect_unguarded
 
 pytestmark = pytest.mark.full
 
@@ -17,7 +17,7 @@ def test_apache_kafka_restores_the_last_batch_from_a_snapshot_of_kbroker(tmp_pat
     ours, theirs = Kbroker(tmp_path, {}), ApacheKafka(tmp_path, {})
     try:
         ours.start()
-        with RawClient(ours.host, ours.port) as raw:
+        with connect_unguarded(ours.host, ours.port) as raw:
             make_topic(raw, "t")
             producer = Producer(raw, "t")
             assert [producer.send(i).base_offset for i in range(5)] == list(range(5))
@@ -27,7 +27,7 @@ def test_apache_kafka_restores_the_last_batch_from_a_snapshot_of_kbroker(tmp_pat
         assert ours.stop() == 0
 
         theirs.start()
-        with RawClient(theirs.host, theirs.port) as producer.raw:
+        with connect_unguarded(theirs.host, theirs.port) as producer.raw:
             await_leaders(producer.raw, "t", 1)
             # Had it rejected the snapshot, it would know this batch from the log.
             assert producer.send(3).error_code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER

@@ -12,7 +12,6 @@ from kbroker.compat.behaviour.topic_requests import await_leaders, describe, mak
 from kbroker.compat.behaviour.transactions import ends
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.raw import RawClient
 from kbroker.storage.checkpoint.checkpoint_files import (
     CLEANER_OFFSET_CHECKPOINT,
     RECOVERY_POINT_CHECKPOINT,
@@ -24,6 +23,7 @@ from kbroker.storage.record.batch import BatchHeader
 from kbroker.wire.errors import ErrorCode
 from tests.interop.chance import seeded
 from tests.kit.reading import read_to_end
+from tests.kit.unguarded import connect_unguarded
 
 from .random_logs import RandomLog
 from .seen import look
@@ -125,14 +125,14 @@ def write_and_kill(broker, logs, rng):
     recovery_points = [{(log.topic, log.index): 0 for log in logs}]
     try:
         broker.start()
-        with RawClient(broker.host, broker.port) as raw:
+        with connect_unguarded(broker.host, broker.port) as raw:
             for topic, configs in TOPICS.items():
                 make_topic(raw, topic, PARTITIONS, **SMALL, **configs)
         for number in range(ROUNDS):
             if number:
                 broker.restart()
                 recovery_points.append(read_offsets(OsDisk(), checkpoint))
-            with RawClient(broker.host, broker.port) as raw:
+            with connect_unguarded(broker.host, broker.port) as raw:
                 await_topics(raw)
                 for log in logs:
                     for _ in range(rng.randrange(STEPS_MAX)):
@@ -167,7 +167,7 @@ def recovered(broker, directory, logs, last_epoch):
     seen = {}
     try:
         broker.start()
-        with RawClient(broker.host, broker.port) as raw:
+        with connect_unguarded(broker.host, broker.port) as raw:
             await_topics(raw)
             topics = look(raw, groups=(), resources=()).topics
             for log in logs:

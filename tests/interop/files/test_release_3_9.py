@@ -13,8 +13,8 @@ from confluent_kafka import Consumer, Producer, TopicPartition, admin
 from kbroker.common.releases.release import RELEASES
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.compat.raw import RawClient
 from tests.interop.files.seen import finalized
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -110,7 +110,7 @@ def take_turns(folder: Path, turns: tuple[str, ...], *options: str, is_killed: b
                 check(client, names)
             names.append(f"turn-{number}")
             add(client, names[-1])
-            with RawClient(broker.host, broker.port) as raw:
+            with connect_unguarded(broker.host, broker.port) as raw:
                 assert finalized(raw) == {"metadata.version": 21}, who
             if not is_killed:
                 broker.stop()

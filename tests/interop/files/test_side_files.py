@@ -11,10 +11,10 @@ from kbroker.compat.behaviour.topic_requests import await_leaders, make_topic, p
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
-from kbroker.compat.raw import RawClient
 from kbroker.storage.checkpoint.checkpoint_files import CLEAN_SHUTDOWN, LEADER_EPOCH_CHECKPOINT
 from tests.interop.replication import cluster_admin
 from tests.kbroker.broker.node.side_files import kind_of
+from tests.kit.unguarded import connect_unguarded
 
 TOPIC = "t"
 FETCH_WAIT_S = 0.5  # the default of replica.fetch.wait.max.ms
@@ -80,14 +80,14 @@ def test_apache_kafka_opens_a_log_with_a_snapshot_copy_and_leaves_it_usable(tmp_
     sent = batch(b"deleted", producer=(7, 0, 0))
     try:
         ours.start()
-        with RawClient(ours.host, ours.port) as raw:
+        with connect_unguarded(ours.host, ours.port) as raw:
             make_topic(raw, TOPIC, retention_ms="1")
             assert produce(raw, TOPIC, sent).base_offset == 0
         until(lambda: list(ours.data.glob(f"{TOPIC}-0/*.producers")))
         ours.stop()
         for broker, offset in ((apache, 1), (ours, 2)):
             broker.start()
-            with RawClient(broker.host, broker.port) as raw:
+            with connect_unguarded(broker.host, broker.port) as raw:
                 await_leaders(raw, TOPIC, 1)
                 assert produce(raw, TOPIC, batch(b"new")).base_offset == offset
             broker.stop()

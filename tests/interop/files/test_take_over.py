@@ -14,11 +14,11 @@ from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.clients.java_client import JavaClient
 from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.raw import RawClient
 from tests.interop.files.contents import GROUPS, NEWER_GROUPS, RESOURCES, Contents
 from tests.interop.files.dumping import dump
 from tests.interop.files.seen import look
 from tests.interop.files.taking_over import SETTINGS, assert_all_there, ready
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -55,7 +55,7 @@ def test_kbroker_and_apache_kafka_take_over_each_others_data_after_a_stop_or_kil
         broker = (first, second)[turn % 2](tmp_path, SETTINGS)
         try:
             broker.start()
-            with RawClient(broker.host, broker.port) as raw:
+            with connect_unguarded(broker.host, broker.port) as raw:
                 if before is not None:
                     ready(raw, before)
                     found = look(raw, groups=GROUPS, resources=RESOURCES)
@@ -81,18 +81,18 @@ def test_apache_kafka_opens_unwritten_partitions_and_those_that_kbroker_has_just
     try:
         ours.start()
         for turn, finish in enumerate((ours.stop, ours.kill)):
-            with RawClient(ours.host, ours.port) as raw:
+            with connect_unguarded(ours.host, ours.port) as raw:
                 make_topic(raw, f"topic-{turn}", 2)
                 assert_none(produce(raw, "topic-0", batch(b"value")).error_code)
             finish()
             ours.start()
-        with RawClient(ours.host, ours.port) as raw:
+        with connect_unguarded(ours.host, ours.port) as raw:
             make_topic(raw, "new", 2)
             before = look(raw, groups=(), resources=())
         (ours.stop if end == "stopped" else ours.kill)()
         assert list(ours.data.glob("topic-0-0/*.snapshot.deleted"))
         apache.start()
-        with RawClient(apache.host, apache.port) as raw:
+        with connect_unguarded(apache.host, apache.port) as raw:
             for name, topic in before.topics.items():
                 await_leaders(raw, name, 2, topic.topic_id)
             assert_all_there(before, look(raw, groups=(), resources=()))

@@ -12,17 +12,18 @@ from kbroker.compat.behaviour.topic_requests import await_leaders
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.clients.records import Position, assert_same, sample_records
-from kbroker.compat.raw import RawClient
 from kbroker.compat.tool_process import run_tool
 from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from tests.interop.files.seen import finalized
 from tests.kit.messages import set_configs
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
     from kbroker.compat.clients.records import Record
+    from kbroker.compat.raw import RawClient
 
 PARTITIONS = 2
 LATER = NAMES[NAMES.index(chosen().name) + 1 :]  # releases newer than the chosen one
@@ -33,7 +34,7 @@ Records: TypeAlias = "dict[str, list[Record]]"
 def use(broker: BrokerProcess, what: str, sent: Records) -> None:
     """Check all records sent so far, and produce more to the existing topics and a new one."""
     client = Librdkafka()
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         coordinate(raw, "group")
         for topic in sent:
             await_leaders(raw, topic, PARTITIONS)
@@ -52,7 +53,7 @@ def use(broker: BrokerProcess, what: str, sent: Records) -> None:
     client.produce(broker.bootstrap, topic, sent[topic], codec="zstd", idempotent=True)
     where = (next(iter(sent)), 0, Position(len(sent), ""))
     client.commit(broker.bootstrap, "group", *where, wait=True)
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         set_config(raw, topic, "min.insync.replicas", "2")
         set_config(raw, topic, "retention.ms", "-1")
 
@@ -64,7 +65,7 @@ def set_config(raw: RawClient, topic: str, key: str, value: str) -> None:
 
 
 def levels(broker: BrokerProcess) -> dict[str, int]:
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         return finalized(raw)
 
 

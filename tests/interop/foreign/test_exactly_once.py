@@ -21,7 +21,6 @@ from kbroker.compat.behaviour.consumer_groups import describe
 from kbroker.compat.brokers import REPOSITORY
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.clients.member import CONSUMER_PROTOCOL_SETTINGS
-from kbroker.compat.raw import RawClient
 from tests.interop.chance import seeded
 from tests.interop.committed import read_committed
 from tests.interop.foreign.environments import CACHE, go_program, node_program
@@ -29,6 +28,7 @@ from tests.interop.replication import cluster_admin
 from tests.interop.streams.inputs import checked_input
 from tests.interop.writer import Writer
 from tests.kit.jars import client_libs
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -211,5 +211,5 @@ def test_a_transactional_copy_loop_is_exactly_once_with_the_consumer_protocol(
         broker.start()
 
     assert_copied_once(command, broker.bootstrap, kills, kill)
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         assert describe(raw, "out").assignor_name == "uniform"

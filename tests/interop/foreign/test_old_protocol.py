@@ -23,7 +23,6 @@ from kbroker.common.releases.release import RELEASES
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import TIMEOUT_S, comes_to
-from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import CreateTopicsResponse
 from kbroker.wire.messages.list_offsets import ListOffsetsResponse
@@ -33,6 +32,7 @@ from tests.interop.foreign.environments import (
     go_program,
     virtualenv,
 )
+from tests.kit.unguarded import connect_unguarded
 
 pytestmark = pytest.mark.own_broker
 
@@ -65,7 +65,7 @@ def await_topic(broker, topic, error):
     """Wait until ListOffsets for the topic has this error code."""
 
     def code():
-        with RawClient(broker.host, broker.port) as raw:
+        with connect_unguarded(broker.host, broker.port) as raw:
             answer = raw.ask(request_for.list_offset(topic, -1), 1, ListOffsetsResponse)
         return answer.topics[0].partitions[0].error_code
 
@@ -125,7 +125,7 @@ def test_kafka_python_with_an_old_api_version_exchanges_records_with_a_new_clien
     version, old_broker
 ):
     topic = f"kafka-python-{version}"
-    with RawClient(old_broker.host, old_broker.port) as raw:
+    with connect_unguarded(old_broker.host, old_broker.port) as raw:
         raw.ask(request_for.create_topic(topic, timeout_ms=30_000), 2, CreateTopicsResponse)
     python = virtualenv("3.11", *KAFKA_PYTHON_2_0)
     # For lz4 in format 0, the client would need another library.

@@ -9,11 +9,11 @@ from pathlib import Path
 
 from kbroker.compat import apache
 from kbroker.compat.brokers import Address, ApacheKafka
-from kbroker.compat.raw import RawClient
 from tests.bench import load
 from tests.bench.frames import batch, produce_frame
 from tests.bench.probe import produce_first
 from tests.interop.image.engine import BASE, IMAGE, run
+from tests.kit.unguarded import connect_unguarded
 
 BROKER = Address.parse("127.0.0.1:9092")
 IDLE_S = 3
@@ -22,7 +22,7 @@ IDLE_S = 3
 def acknowledge_first_record(broker):
     frame = produce_frame("first", 0, batch(1, 100), acks=-1)
     load.create_topic(broker, "first")
-    with RawClient(broker.host, broker.port) as client:
+    with connect_unguarded(broker.host, broker.port) as client:
         produce_first(client, "first", frame)
 
 

@@ -10,7 +10,6 @@ import pytest
 
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
-from kbroker.compat.raw import RawClient
 from kbroker.config.files.image_conventions import IMAGE_CLUSTER_ID
 from kbroker.config.files.properties import load_properties
 from kbroker.container.start.commands import configure, main
@@ -18,6 +17,7 @@ from kbroker.container.start.defaults import image_defaults
 from kbroker.container.start.readiness import started_lines
 from tests.interop.image.engine import PACKAGING, require, run
 from tests.interop.scripts.running import run_script
+from tests.kit.unguarded import connect_unguarded
 
 START = (sys.executable, "-m", "kbroker.container.start")
 HEALTH = PACKAGING / "root/etc/kafka/docker/health"
@@ -126,7 +126,7 @@ def test_the_log_lines_and_the_health_check_follow_the_broker(tmp_path):
     assert not is_healthy()
     variables = (f"KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:{port}", f"KAFKA_LOG_DIRS={tmp_path}/data")
     with started("run", "KAFKA_BROKER_ID=5", *variables) as (process, output):
-        RawClient("127.0.0.1", port).close()
+        connect_unguarded("127.0.0.1", port).close()
         assert "[KafkaServer id=5] started" in output
         assert "Kafka Server started" in output
         assert "Transitioning from RECOVERY to RUNNING" in output

@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING
 from kbroker.compat.behaviour.topic_requests import make_topic, produce
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import WaitTimeout, until
-from kbroker.compat.raw import RawClient
 from tests.interop.load.report import Verdict, table, verdicts
 from tests.interop.load.sampling import Sample, Sampler
 from tests.interop.load.tasks import CitizenProcess, Helper
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
@@ -216,7 +216,7 @@ def await_gone(sampler: Sampler, fds_apart: int) -> None:
 
 def _prepare(broker: BrokerProcess) -> bytes:
     """Create and fill the topics, and return the id of the one that the crowd reads."""
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         make_topic(raw, GOOD_TOPIC, 2)
         bounds = {"segment_bytes": "16777216", "retention_bytes": "67108864"}
         make_topic(raw, WRITE_TOPIC, 1, **bounds)

@@ -23,9 +23,9 @@ from kbroker.compat.behaviour.topic_requests import (
     records_of,
 )
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from tests.interop.load.sampling import percentile
+from tests.kit.unguarded import connect_unguarded
 
 _PATIENCE_S = 60.0
 _FETCH_BYTES = 1 << 20
@@ -37,7 +37,7 @@ class Citizen:
     def __init__(
         self, host: str, port: int, topic: str, partition: int, records: int, value_bytes: int
     ) -> None:
-        self._raw = RawClient(host, port, timeout_s=_PATIENCE_S)
+        self._raw = connect_unguarded(host, port, timeout_s=_PATIENCE_S)
         self._topic, self._partition = topic, partition
         self._topic_id = describe(self._raw, topic).topic_id
         self._records, self._padding = records, b"." * value_bytes

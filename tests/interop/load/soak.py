@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.behaviour.topic_requests import make_topic
 from kbroker.compat.kit.waiting import attempts
-from kbroker.compat.raw import RawClient
 from tests.interop.load.report import Verdict, table, verdicts
 from tests.interop.load.sampling import look, quarters
 from tests.interop.load.tasks import CitizenProcess, Helper
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
@@ -157,7 +157,7 @@ def run(broker: BrokerProcess, seconds: float, every_s: float) -> SoakReport:
     if seconds / every_s < SAMPLES_MIN / (1 - SETTLE_SHARE):
         raise ValueError(f"{seconds} s with a sample each {every_s} s are too few")
     report = SoakReport(broker.name, seconds)
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         for topic, config in TOPICS.items():
             make_topic(raw, topic, 1 if topic == PROBE else PARTITIONS, **config)
     probe = CitizenProcess(broker, PROBE, 0, pace_s=0.01)

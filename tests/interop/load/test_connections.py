@@ -9,8 +9,8 @@ import pytest
 
 from kbroker.compat.brokers import API_VERSIONS_V0, Broker
 from kbroker.compat.kit.frames import sized
-from kbroker.compat.raw import RawClient
 from tests.interop.load.broker_defaults import alter
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -80,7 +80,7 @@ def test_an_address_gets_its_own_connection_limit_or_the_default_per_ip_limit(
 def test_connection_limits_can_be_changed_while_the_broker_runs(
     visitors: Visitors, broker: Broker
 ) -> None:
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         alter(raw, {"max.connections.per.ip": "1", "max.connections": "3"})
         assert is_served(visitors.come("127.0.0.4"))
         assert not is_served(visitors.come("127.0.0.4"))

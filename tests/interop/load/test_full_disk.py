@@ -29,7 +29,6 @@ from kbroker.compat.brokers import Kbroker
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import attempts, until
-from kbroker.compat.raw import RawClient
 from kbroker.compat.tool_process import run_tool
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
@@ -45,10 +44,13 @@ from kbroker.wire.messages.delete_topics import (
 )
 from tests.interop.load.broker_defaults import alter
 from tests.interop.tmpfs import tmpfs
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
+
+    from kbroker.compat.raw import RawClient
 
 pytestmark = pytest.mark.full
 
@@ -111,7 +113,7 @@ def stop_after_deletions(broker: Kbroker) -> None:
 def test_a_broker_with_a_full_disk_serves_reads_and_resumes_writes_once_space_is_free(
     broker: Kbroker, free: Callable[[Kbroker, RawClient], None]
 ) -> None:
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         topic_id = make_topic(raw, TOPIC, segment_bytes=SEGMENT_BYTES)
         make_topic(raw, SPARE, segment_bytes=SEGMENT_BYTES)
         coordinate(raw, GROUP)
@@ -133,7 +135,7 @@ def test_a_broker_with_a_full_disk_serves_reads_and_resumes_writes_once_space_is
     stop_after_deletions(broker)
     judge_files(broker)
     broker.start()
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         coordinate(raw, GROUP)
         assert committed(raw) == end
         assert read(raw, topic_id, start, end) == list(range(start, end))
@@ -146,7 +148,7 @@ def test_a_broker_with_a_full_disk_serves_reads_and_resumes_writes_once_space_is
 def test_a_broker_restarted_on_a_full_disk_serves_reads_and_deletes_a_topic(
     broker: Kbroker, ending: str
 ) -> None:
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         topic_id = make_topic(raw, TOPIC, segment_bytes=SEGMENT_BYTES)
         make_topic(raw, SPARE, segment_bytes=SEGMENT_BYTES)
         coordinate(raw, GROUP)
@@ -164,11 +166,11 @@ def test_a_broker_restarted_on_a_full_disk_serves_reads_and_deletes_a_topic(
         broker.kill()
         take_all_space(broker)
         broker.start()
-        with RawClient(broker.host, broker.port) as raw:
+        with connect_unguarded(broker.host, broker.port) as raw:
             assert read(raw, topic_id, 0, written) == list(range(written))
             coordinate(raw, GROUP)
             assert committed(raw) == 1
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         assert ErrorCode(write(raw, TOPIC, written)) is ErrorCode.KAFKA_STORAGE_ERROR
         take_all_space(broker)
         delete_topic(broker, raw)
@@ -176,7 +178,7 @@ def test_a_broker_restarted_on_a_full_disk_serves_reads_and_deletes_a_topic(
         assert not create_topic(raw, "afterwards")
     stop_after_deletions(broker)
     broker.start()
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         assert read(raw, topic_id, 0, written + 1) == list(range(written + 1))
     assert broker.stop() == 0, broker.log_tail()
 
@@ -185,7 +187,7 @@ def test_a_broker_restarted_on_a_full_disk_serves_reads_and_deletes_a_topic(
 def test_a_broker_without_a_free_inode_starts_and_deletes_a_topic(
     broker: Kbroker, end: Callable[[Kbroker], object]
 ) -> None:
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         topic_id = make_topic(raw, TOPIC)
         make_topic(raw, SPARE)
         assert not write(raw, TOPIC, 0)
@@ -193,7 +195,7 @@ def test_a_broker_without_a_free_inode_starts_and_deletes_a_topic(
     for number in range(os.statvfs(broker.data).f_favail):
         (broker.data / f"filler-{number}").touch()
     broker.start()
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         assert read(raw, topic_id, 0, 1) == [0]
         delete_topic(broker, raw)
         assert not write(raw, TOPIC, 1)

@@ -16,12 +16,12 @@ from kbroker.compat.behaviour.topic_requests import describe, produce
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to, until
-from kbroker.compat.raw import RawClient
 from kbroker.controller.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import describe_quorum
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from tests.interop.tmpfs import tmpfs
+from tests.kit.unguarded import connect_unguarded
 
 from .slow_readers import SlowReader
 from .workers import INPUT, STARTING, Subscriber
@@ -66,7 +66,7 @@ class State:
         return {}
 
     def raw(self, node_id):
-        return RawClient(self.nodes[node_id].host, self.nodes[node_id].port)
+        return connect_unguarded(self.nodes[node_id].host, self.nodes[node_id].port)
 
     def isrs(self, *topics):
         """Return the different ISRs of the topics' partitions, as node 1 knows them."""
@@ -129,7 +129,7 @@ class NoQuorum(Frozen):
             topic_name=CLUSTER_METADATA, partitions=[partition]
         )
         request = describe_quorum.DescribeQuorumRequest(topics=[topic])
-        with RawClient(self.nodes[1].host, self.nodes[1].controller_port) as raw:
+        with connect_unguarded(self.nodes[1].host, self.nodes[1].controller_port) as raw:
             response = raw.ask(request, 1, describe_quorum.DescribeQuorumResponse)
         return response.topics[0].partitions[0].error_code != ErrorCode.NOT_LEADER_OR_FOLLOWER
 

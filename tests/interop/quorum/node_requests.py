@@ -9,8 +9,8 @@ import trio
 from kbroker.client.admin import cluster_state, topics
 from kbroker.client.cluster import connect
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.compat.raw import RawClient
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
+from tests.kit.unguarded import connect_unguarded
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -62,6 +62,6 @@ def names(node: Node) -> set[str]:
 
 
 def listed_brokers(node) -> set[int]:
-    with RawClient(node.host, node.port) as client:
+    with connect_unguarded(node.host, node.port) as client:
         metadata = client.ask(MetadataRequest(topics=[]), 1, MetadataResponse)
     return {broker.node_id for broker in metadata.brokers}

@@ -15,7 +15,6 @@ from kbroker.compat.behaviour.groups import fetch_offsets
 from kbroker.compat.checking import CHECKS
 from kbroker.compat.clients.conftest import create_topic
 from kbroker.compat.kit.waiting import TIMEOUT_S, comes_to
-from kbroker.compat.raw import RawClient
 from kbroker.compat.tool_process import run_tool
 from kbroker.wire.messages.streams_group_describe import (
     StreamsGroupDescribeRequest,
@@ -23,6 +22,7 @@ from kbroker.wire.messages.streams_group_describe import (
 )
 from tests.interop.committed import read_committed
 from tests.interop.writer import Writer
+from tests.kit.unguarded import connect_unguarded
 
 from .application import GROUP, PARTITIONS, SHUT_DOWN, Application
 from .inputs import checked_input
@@ -44,7 +44,7 @@ SETTINGS = {
 
 
 def describe(broker):
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         request = StreamsGroupDescribeRequest(group_ids=[GROUP])
         return raw.ask(request, 0, StreamsGroupDescribeResponse).groups[0]
 
@@ -98,7 +98,7 @@ def test_a_streams_application_counts_records_and_kafkas_tools_manage_its_group(
         instance.terminate()
         comes_to(lambda: describe(broker).group_state, "Empty")
     streams_groups("--reset-offsets", "--input-topic", "in:0", "--to-offset", "1", "--execute")
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         (topic,) = (each for each in fetch_offsets(raw, GROUP).topics if each.name == "in")
         assert topic.partitions[0].committed_offset == 1
     assert "successful" in streams_groups("--delete-offsets", "--input-topic", "in:0").lower()

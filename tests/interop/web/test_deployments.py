@@ -11,9 +11,9 @@ from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.brokers import ApacheKafka, write_properties
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
-from kbroker.compat.raw import RawClient
 from kbroker.local.cluster.layout import FreePorts, node_keys
 from tests.kbroker.services.web.serving import KBROKER, SMALL, fetch, started
+from tests.kit.unguarded import connect_unguarded
 
 pytestmark = pytest.mark.full
 
@@ -49,7 +49,7 @@ def test_the_console_works_against_an_apache_kafka_broker(tmp_path):
         bootstrap = f"{kafka.host}:{kafka.port}"
         with started("console", f"--bootstrap={bootstrap}", ready="url") as found:
             write_and_read(found["url"])
-            with RawClient(kafka.host, kafka.port) as raw:
+            with connect_unguarded(kafka.host, kafka.port) as raw:
                 coordinate(raw, "g")
             commit_zero(bootstrap)
             call(found["url"], "groups.reset", group="g", topic="t", offsets=[[0, 1]])

@@ -8,10 +8,10 @@ from kbroker.compat.behaviour.topic_requests import assert_none, make_topic, pro
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.clients.librdkafka import Librdkafka
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.raw import RawClient
 from tests.interop.files.contents import GROUPS, RESOURCES, Contents
 from tests.interop.files.seen import look
 from tests.interop.files.taking_over import SETTINGS, assert_all_there, ready
+from tests.kit.unguarded import connect_unguarded
 
 from .brokers import WindowsKbroker
 
@@ -33,7 +33,7 @@ def test_a_data_directory_moves_from_linux_to_windows_and_back(windows, tmp_path
             shutil.copytree(previous.data, broker.data)
         try:
             broker.start()
-            with RawClient(broker.host, broker.port) as raw:
+            with connect_unguarded(broker.host, broker.port) as raw:
                 if before is None:
                     for name in RESTRICTED:
                         make_topic(raw, name)

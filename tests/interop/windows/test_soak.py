@@ -27,7 +27,6 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
-from kbroker.compat.raw import RawClient
 from kbroker.wire.messages.delete_topics import (
     DeleteTopicsRequest,
     DeleteTopicsResponse,
@@ -39,6 +38,7 @@ from tests.interop.crash.kills import ACKED_MIN, PARTITIONS, check, kill_under_l
 from tests.interop.load import soak
 from tests.interop.load.tasks import Helper
 from tests.interop.writer import Writer
+from tests.kit.unguarded import connect_unguarded
 
 pytestmark = pytest.mark.full
 
@@ -81,7 +81,7 @@ def test_nothing_acknowledged_is_lost_or_doubled_by_retention_compaction_deletio
 ):
     broker, rng, counts = windows_broker(SETTINGS), seeded(), Counter()
     broker.start()
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         ids = {name: make_topic(raw, name, PARTITIONS, **each) for name, each in TOPICS.items()}
     with ExitStack() as stack:
         writers = [
@@ -111,7 +111,7 @@ def test_nothing_acknowledged_is_lost_or_doubled_by_retention_compaction_deletio
 
     kept, compacted = writers
     check(broker, kept, once=True)
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         assert sum(end_offsets(raw, "retained")) == sent
         assert sum(end_offsets(raw, "compacted")) == compacted.sent > ACKED_MIN
         for partition, end in enumerate(end_offsets(raw, "compacted")):
@@ -127,7 +127,10 @@ def delete_a_topic_during_a_fetch(broker, counts):
     """Read a response only after the broker has removed the directory that it comes from."""
     name = SHORT_LIVED[counts["topics deleted during a fetch"] % len(SHORT_LIVED)]
     values = [bytes([number]) * STALLED_RECORD_BYTES for number in range(STALLED_RECORDS)]
-    with RawClient(broker.host, broker.port) as raw, RawClient(broker.host, broker.port) as reader:
+    with (
+        connect_unguarded(broker.host, broker.port) as raw,
+        connect_unguarded(broker.host, broker.port) as reader,
+    ):
         topic_id = make_topic(raw, name)
         for value in values:
             assert_none(produce(raw, name, batch(value)).error_code)
@@ -154,7 +157,7 @@ def is_put_aside(broker, directory):
 
 def observe(broker, ids):
     """Return a number for each kind of event, which rises when one happens."""
-    with RawClient(broker.host, broker.port) as raw:
+    with connect_unguarded(broker.host, broker.port) as raw:
         for name in TOPICS:
             await_leaders(raw, name, PARTITIONS)
         left = offsets_left(raw, ids["compacted"], 0)

@@ -11,7 +11,6 @@ import pytest
 from kbroker.cli.shared.options.listening import move_listener
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.raw import RawClient
 from kbroker.local.cluster.layout import IPV6_LOOPBACK, Ports, node_keys
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.settings import broker_settings
@@ -21,13 +20,14 @@ from kbroker.wire.messages.create_acls import AclCreation, CreateAclsRequest, Cr
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from tests.kbroker.services.web.serving import fetch
 from tests.kit.ipv6 import needs_ipv6
+from tests.kit.unguarded import connect_unguarded
 
 pytestmark = needs_ipv6
 BOTH = ("127.0.0.1", "::1")
 
 
 def advertised(host, port):
-    with RawClient(host, port) as raw:
+    with connect_unguarded(host, port) as raw:
         brokers = raw.ask(MetadataRequest(topics=[]), 4, MetadataResponse).brokers
     return sorted((each.host, each.port) for each in brokers)
 
@@ -77,10 +77,10 @@ def test_an_acl_for_ipv4_loopback_covers_ipv6_only_on_a_default_listener(listene
         permission_type=3,
     )
     with broker(topics=["t"], settings=settings | listeners) as kafka:
-        with RawClient(BOTH[0], kafka.port) as raw:
+        with connect_unguarded(BOTH[0], kafka.port) as raw:
             raw.ask(CreateAclsRequest(creations=[acl]), 1, CreateAclsResponse)
         for host in BOTH:
-            with RawClient(host, kafka.port) as raw:
+            with connect_unguarded(host, kafka.port) as raw:
                 topics = raw.ask(MetadataRequest(topics=None), 4, MetadataResponse).topics
             assert ("t" in [each.name for each in topics]) == (host in allowed)
 

@@ -3,9 +3,9 @@
 from kbroker.cli.shared.remote import parse_bootstrap
 from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.client.cluster import connect
-from kbroker.compat.raw import RawClient
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
+from tests.kit.unguarded import connect_unguarded
 
 # The followers of this release's quorum learn of a commit only when their fetch has timed out.
 LAGGING_RELEASE = "3.9"
@@ -17,7 +17,7 @@ def views(bootstrap):
     found = []
     for address in bootstrap.split(","):
         host, _, port = address.rpartition(":")
-        with RawClient(host, int(port)) as client:
+        with connect_unguarded(host, int(port)) as client:
             response = client.ask(MetadataRequest(topics=None), 12, MetadataResponse)
         led = {t.name: sum(each.leader_id >= 0 for each in t.partitions) for t in response.topics}
         found.append((sorted(each.node_id for each in response.brokers), led))

@@ -30,7 +30,6 @@ from kbroker.compat.differential.secured import (
 from kbroker.compat.differential.topic_requests import make_topic
 from kbroker.compat.guard import Unsafe
 from kbroker.compat.marks import Access
-from kbroker.compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_acls import CreateAclsRequest
 from kbroker.wire.messages.delete_acls import DeleteAclsRequest
@@ -228,6 +227,6 @@ def idle_fetch_session(peer: Peer) -> None:
 
 
 def revoke(peer: Peer, user: str) -> None:
-    with RawClient(peer.host, peer.port) as raw:
+    with peer.connector.connect(peer.host, peer.port) as raw:
         delete_acls(raw, lambda name: name == f"User:{user}")
     await_metadata(peer)

@@ -9,7 +9,6 @@ import pytest
 import trio
 
 from kbroker.compat.behaviour.share_groups import ACCEPT, REJECT, RELEASE, ShareMember
-from kbroker.compat.raw import RawClient
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.reading import IDLE_POLLS, Reading
 from kbroker.drills.events.readings import Readings
@@ -41,6 +40,7 @@ from tests.kbroker.drills.samples import (
     verdict_on,
 )
 from tests.kbroker.drills.traces import trace
+from tests.kit.unguarded import connect_unguarded
 
 SHARED = profile(has_share_group=True)
 SETTINGS = {
@@ -92,7 +92,7 @@ async def followed(configs=None):
             topic_id = (await cluster.topic("in")).topic_id
             await cluster.coordinator("g")
         host, _, port = sandbox.environment[BOOTSTRAP_VARIABLE].rpartition(":")
-        with RawClient(host, int(port)) as raw:
+        with connect_unguarded(host, int(port)) as raw:
             seen.member = member = ShareMember(raw, "g", ["in"], topic_id)
             await in_thread(member.join)
             while not seen.reading.is_reading:
