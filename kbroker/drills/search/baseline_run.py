@@ -16,15 +16,14 @@ import trio
 
 from kbroker.drills.faults.moments import Link, Phase
 from kbroker.drills.faults.profile import TIMER_S, Profile
-from kbroker.drills.faults.scenarios import Scenario
 from kbroker.drills.judge.baseline.failures import JOINS_LATE, MAY_BE_LATE, OTHER_OUTCOMES
+from kbroker.drills.judge.baseline.harms import in_discarded
 from kbroker.drills.judge.baseline.run import failed_round, judge_baseline
 from kbroker.drills.judge.inputs import BaselineRound, BaselineRun
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, baseline_end
 from kbroker.drills.run.rounds.invariant import violation_of
 from kbroker.drills.run.rounds.observation import end_round, new_round, with_end, with_rate
 from kbroker.drills.run.rounds.readiness import wait_first_result
-from kbroker.drills.run.rounds.round_runner import run_round
 from kbroker.drills.run.services.description import System
 from kbroker.drills.run.services.resource_usage import Usage
 from kbroker.drills.run.system.live_system import START_MARGIN
@@ -57,7 +56,6 @@ if TYPE_CHECKING:
 # never be found stuck.
 RESULTS_A_RECORD: Final = 10
 RESULTS_MORE: Final = 100
-CHANCE_S: Final = 20.0  # of rounds that look for a field which changes by chance
 MAY_BE_PARTIAL: Final = (
     "Results that come late, as from an outbox. The baseline run ended with fewer results than "
     "records. If more were due, put {{id}} into the seed where it reaches each result."
@@ -114,25 +112,6 @@ async def baseline_run(
     return replace(verdict, observed=observed, findings=findings), system
 
 
-async def learn_varying_fields(system: System, may_be_chance: Callable[[], bool]) -> None:
-    """Run the test input without faults again, and ignore from now on output fields that changed.
-
-    A field such as the current minute is constant during the short baseline run. When it changes
-    later, it would look like a wrong result. A field that changes by chance may need many rounds to
-    do so again, so further ones follow while `may_be_chance` returns True.
-    """
-    expected_results, deadline = system.reference.expected_results, trio.current_time() + CHANCE_S
-    async with start_system(system) as live:
-        first = await BaselineRunner().at_once(live, len(expected_results.expected.outputs))
-        can_go_on = system.can_share_start and first.observed.end == "finished"
-        while can_go_on and may_be_chance() and trio.current_time() < deadline:
-            can_go_on = (await run_round(live, Scenario())).end == "finished"
-            for page in live.ledger.last_changed:
-                expected_results.learn(page)
-        await live.stop(may_hurry=True)
-    expected_results.learn(first.page)
-
-
 async def _attempt(
     runner: BaselineRunner, system: System, usage: Usage | None, lossy: _Attempt | None = None
 ) -> _Attempt:
@@ -155,6 +134,7 @@ async def _attempt(
         is_short = lossy is None and await _has_lost_in_second(runner, live, rounds)
         rounds = await runner.stop(live, rounds)
     differing: Sequence[BaselineRound] = ()
+    discarded: Sequence[BaselineRound] = ()
     if (stray := live.ledger.stray) is not None:
         reason = f"the result {stray} has no id"
     elif failed := failed_round(system.options, _observed(live, rounds)):
@@ -165,7 +145,7 @@ async def _attempt(
         if is_short and any(each.rule == "lost" for each in baseline.verdict.errors):
             return await _attempt(runner, system, usage, baseline)
         reason = "two rounds on one start had different results"
-        differing = rounds if first.outputs == results else ()
+        differing, discarded = rounds if first.outputs == results else (), rounds
     elif lossy is not None and len(first.outputs) >= len(lossy.rounds[0].outputs):
         return lossy
     else:
@@ -174,7 +154,21 @@ async def _attempt(
         f"Several scenarios without a restart between them, because {reason}. No action is needed, "
         "but the run is slower."
     )
-    return replace(await _on_two_starts(runner, system, usage, differing), remarks=[remark])
+    final = replace(await _on_two_starts(runner, system, usage, differing), remarks=[remark])
+    if final.verdict.errors:
+        return final
+    options, verdict = system.options, final.verdict
+    harms = in_discarded(options, final.system.reference, discarded, _starts_afresh(options, usage))
+    return replace(final, verdict=replace(verdict, findings=[*harms, *verdict.findings]))
+
+
+def _starts_afresh(options: Options, usage: Usage | None) -> bool:
+    """Return True if a start of the services cannot know what an earlier start has processed."""
+    if options.setup or all(each.setup for each in options.services):
+        return True
+    is_watched = usage is not None and usage.is_seen and usage.has_all_files
+    has_store = any(each.links or each.results for each in options.services)
+    return usage is not None and is_watched and not (has_store or usage.files or usage.servers)
 
 
 async def _has_lost_in_second(

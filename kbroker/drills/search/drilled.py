@@ -125,14 +125,15 @@ async def drill_service(
 
     listed = [each for each in drills if each.drill.name in NAMED or options.only]
     detailed = {scenario for each in listed for scenario in each.drill.scenarios}
-    search = Search(system, schedule, ScenarioRunner(system, Driver(), detailed), on_verdict)
+    runner = ScenarioRunner(system, Driver(), detailed)
+    search = Search(system, schedule, runner, on_verdict)
     faultless = None
     with interruption.scope():
         async with plain_nursery() as nursery:
             nursery.start_soon(_follow, search, schedule, on_progress)
             await search.run()
             nursery.cancel_scope.cancel()
-        faultless = await try_without_fault(system, Driver(), search.verdicts)
+        faultless = await try_without_fault(system, Driver(), search.verdicts, runner.harms)
     essential = essential_results(
         schedule,
         search.verdicts,

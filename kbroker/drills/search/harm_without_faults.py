@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.drills.catalogue import BASELINE
 from kbroker.drills.commands import history_command
 from kbroker.drills.faults.fault import Exemption
 from kbroker.drills.faults.scenarios import Scenario
@@ -27,12 +28,15 @@ from kbroker.drills.seen_harm import outcome_of
 from .scenario_runner import ScenarioRunner
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from kbroker.drills.events.observations import Observations
     from kbroker.drills.options import Options
     from kbroker.drills.report_types import DrillFinding, DrillResult
     from kbroker.drills.round_verdicts import FinalVerdicts
     from kbroker.drills.run.services.description import System
     from kbroker.drills.run.system.live_system import LiveSystem
+    from kbroker.drills.seen_harm import SeenHarm
 
     from .rounds import Driver
 
@@ -105,13 +109,16 @@ class HarmWithoutFaults:
 
 
 async def try_without_fault(
-    system: System, driver: Driver, verdicts: FinalVerdicts
+    system: System, driver: Driver, verdicts: FinalVerdicts, seen: Iterable[SeenHarm] = ()
 ) -> HarmWithoutFaults | None:
     """Run the service without faults if a round has an unexplained loss or duplicates.
 
-    Returns the harm that this run shows, or None if it passes or is not needed.
-    Raises UserError.
+    Returns the harm that this run shows, or None if it passes or is not needed. It is not needed if
+    the harm that the search has `seen` includes a failure without any fault. Raises UserError.
     """
+    if worst := _worst_failure(each for each in seen if not each.observed.scenario.faults):
+        found = _failed(worst.observed, worst.finding, is_by_timer=False)
+        return HarmWithoutFaults(found, history_command(system.options, [BASELINE.name]))
     suspects = [
         e for scenario in verdicts for e in verdicts.on_rounds(scenario) if _is_unexplained(e)
     ]
@@ -126,8 +133,13 @@ async def try_without_fault(
         f"Playing baseline rounds for {seconds:.0f} s, to see whether the harm in "
         f"{first.observed.scenario} needs any fault."
     )
-    found = await _first_harm(system, driver, seconds)
-    return None if found is None else HarmWithoutFaults(found, _repeat_command(options, first))
+    timed = await _first_harm(system, driver, seconds)
+    return None if timed is None else HarmWithoutFaults(timed, _repeat_command(options, first))
+
+
+def _worst_failure(harms: Iterable[SeenHarm]) -> SeenHarm | None:
+    failing = (each for each in harms if outcome_of([each]) == "failed")
+    return min(failing, key=lambda each: worst_first(each.finding), default=None)
 
 
 def _is_unexplained(verdict: Verdict) -> bool:
@@ -177,8 +189,7 @@ async def _first_harm(system: System, driver: Driver, seconds: float) -> Verdict
             await trio.sleep_until(next_s)
         if not system.can_share_start and live.has_read:  # its timers run without input too
             await trio.sleep_until(deadline)
-    if failing := [each for each in runner.harms if outcome_of([each]) == "failed"]:
-        worst = min(failing, key=lambda each: worst_first(each.finding))
+    if worst := _worst_failure(runner.harms):
         return _failed(worst.observed, worst.finding)
     for count, verdict in enumerate(rounds.verdicts, 1):
         if duplicated := _needless_duplicates(live, rounds.verdicts[:count]):
@@ -205,16 +216,19 @@ def _needless_duplicates(live: LiveSystem, verdicts: list[Verdict]) -> DrillFind
     return found if live.differences_by_round()[last.observed.number].duplicated else None
 
 
-def _failed(observed: Observations, finding: DrillFinding) -> Verdict:
+def _failed(observed: Observations, finding: DrillFinding, *, is_by_timer: bool = True) -> Verdict:
     """Return a verdict whose only error is `finding`, reworded to say that it needs no fault."""
     opening = f"The service {_VERBS[finding.rule]} records without any fault"
-    message = f"{opening}, once it has run for a while. {finding.message}"
-    error = with_cause(
-        replace(regraded(finding, Fact.NEEDS_NO_FAULT), message=message),
-        "A timer or a counter of the service does this, since kbroker did nothing to it.",
-        "look at what it does periodically, such as a seek, a new consumer or a flush. If it "
-        "is meant to write results again, declare their topic as compacted in the seed",
-    )
+    when = "once it has run for a while" if is_by_timer else "though not in every run"
+    error = regraded(finding, Fact.NEEDS_NO_FAULT)
+    error = replace(error, message=f"{opening}, {when}. {finding.message}")
+    if is_by_timer:
+        error = with_cause(
+            error,
+            "A timer or a counter of the service does this, since kbroker did nothing to it.",
+            "look at what it does periodically, such as a seek, a new consumer or a flush. If it "
+            "is meant to write results again, declare their topic as compacted in the seed",
+        )
     return Verdict(observed, [error], failures=1, repeats=1)
 
 

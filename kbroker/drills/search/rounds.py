@@ -18,8 +18,6 @@ from kbroker.drills.run.rounds import round_runner
 from kbroker.drills.run.system.system_start import start_system
 from kbroker.drills.seen_harm import Doubt, Reason, harms_in
 
-from .baseline_run import learn_varying_fields
-
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
@@ -34,6 +32,7 @@ if TYPE_CHECKING:
     from kbroker.drills.seen_harm import SeenHarm
 
 OF_MISSING: Final = ("lost", "wrong")  # the harms that a late result can undo
+RECORDS_MAX: Final = 10_000  # backlog records on one start; their results slow later rounds
 
 
 class Driver:
@@ -44,7 +43,6 @@ class Driver:
     conclude = staticmethod(round_runner.conclude)
     wait_out = staticmethod(round_runner.wait_out)
     stop_services = staticmethod(round_runner.stop_services)
-    learn_varying_fields = staticmethod(learn_varying_fields)
 
 
 class Rounds:
@@ -55,8 +53,16 @@ class Rounds:
     """
 
     def __init__(
-        self, system: System, driver: Driver, live: LiveSystem, detailed: Collection[Scenario]
+        self,
+        system: System,
+        driver: Driver,
+        live: LiveSystem,
+        detailed: Collection[Scenario],
+        *,
+        learns: bool = False,
     ) -> None:
+        """With `learns`, the rounds have no fault, and show which fields vary by themselves."""
+        self._learns = learns
         self._system, self._reference, self._driver = system, system.reference, driver
         self.live, self._detailed = live, detailed
         self._observations: list[Observations] = []
@@ -74,6 +80,11 @@ class Rounds:
     def longest_wait_s(self) -> float:
         return self.live.progress.longest_wait_s
 
+    @property
+    def is_full(self) -> bool:
+        copies = sum(each.backlog_copies for each in self.scenarios)
+        return copies * self._system.profile.seed_records > RECORDS_MAX
+
     def would_hide_results(self, scenario: Scenario) -> bool:
         """Return True if a scenario may stop the service, although results may still come late."""
         stops = (Exemption.STOPS, Exemption.STALLS, Exemption.EXITS)
@@ -88,6 +99,7 @@ class Rounds:
         options, live = self._system.options, self.live
         observed = await self._driver.run_round(live, scenario, cut_s)
         observed = replace(observed, earlier=self.scenarios)
+        self._learn(live.ledger.last_changed)
         differences = self._differences(live.ledger.last_changed)[observed.number]
         blame = Blame(options, self._reference, self._observed([*self._observations, observed]))
         verdict = self._slimmed(judge_round(options, observed, differences, blame))
@@ -103,6 +115,7 @@ class Rounds:
     async def conclude(self) -> None:
         """Check that the service still works, and wait briefly for any output that is missing."""
         self._observations = await self._driver.conclude(self.live, self._observations)
+        self._learn(self.live.ledger.pages.values())
 
     async def wait_out(self) -> None:
         """Wait as long as a rerun would, and for a result that nothing replaces even longer."""
@@ -115,6 +128,7 @@ class Rounds:
     async def stop(self) -> None:
         self._observations = await self._driver.stop_services(self.live, self._observations)
         self._stopped_s = trio.current_time()
+        self._learn(self.live.ledger.pages.values())
 
     def lacks_anything(self) -> bool:
         """Return True if a result is missing, or the user's --invariant command has failed."""
@@ -168,6 +182,22 @@ class Rounds:
             is_open = (observed.is_void or observed.results_failures) and not is_undone
             found.append(harm if is_open else replace(harm, reason=harm.reason or Reason.LATE))
         return found
+
+    def _learn(self, pages: Iterable[Page]) -> None:
+        """Stop comparing the fields that have changed without any fault, if these rounds learn.
+
+        A field that depends on time stays changed, so the last copy of the input shows it. In the
+        other copies of a backlog, a change is the mark of a race, unless the field was constant.
+        """
+        if not self._learns:
+            return
+        results, pages = self._reference.expected_results, [*pages]
+        last = next((each for each in reversed(pages) if each.is_judged), None)
+        for page in pages:
+            own = results.differences_in(page, page.outputs)
+            may_be_time = page is last and (own.wrong or own.other_extra)
+            if may_be_time or (own.wrong and only_changes_constants(results.expected, own)):
+                results.learn(page)
 
     def _with_harms(self, verdict: Verdict, own: Differences, doubt: Doubt | None) -> Verdict:
         """Add a verdict's harms. What a service only adds to its right results is not among them.

@@ -6,6 +6,11 @@ import math
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Final
 
+import trio
+
+from kbroker.drills.faults.definitions.loads import BACKLOG
+from kbroker.drills.faults.scenarios import Scenario
+from kbroker.drills.plan.planning import why_impossible
 from kbroker.drills.plan.waiting import Limits, limits_of
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.seen_harm import Doubt, outcome_of
@@ -15,15 +20,15 @@ from .reproducing import Rerun
 from .rounds import OF_MISSING, Rounds
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Collection, Iterable
+    from collections.abc import AsyncIterator, Callable, Collection, Iterable
 
-    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.run.services.description import System
     from kbroker.drills.seen_harm import SeenHarm
 
     from .rounds import Driver
 
 EXTRA_BASELINE_ROUNDS_MAX: Final = 3  # that show whether a wrong field only varies with time
+CHANCE_S: Final = 20.0  # of rounds that look for a field which changes by chance
 SLOW_MARGIN: Final = 1.5  # times the longest silence from which the service has recovered
 
 
@@ -47,6 +52,13 @@ class ScenarioRunner:
         After the block, the service is stopped, the rounds have their final verdicts, and their
         harm is in `self.harms`. Raises UserError.
         """
+        async with self._start(first, is_thorough=is_thorough, learns=False) as rounds:
+            yield rounds
+
+    @asynccontextmanager
+    async def _start(
+        self, first: Scenario, *, is_thorough: bool, learns: bool
+    ) -> AsyncIterator[Rounds]:
         system, limits = self._system, self._thorough if is_thorough else self._limits
         has_cluster = first.wants_cluster and system.options.allows_cluster
         nodes, settings = CLUSTER_NODES_MIN if has_cluster else None, first.broker_settings
@@ -59,7 +71,7 @@ class ScenarioRunner:
         async with self._driver.start_system(
             system, limits, nodes=nodes, settings=settings
         ) as live:
-            rounds = Rounds(system, self._driver, live, self._detailed)
+            rounds = Rounds(system, self._driver, live, self._detailed, learns=learns)
             yield rounds
             await rounds.conclude()
             if rounds.lacks_anything() and self._has_new(rounds.judged(doubt()), OF_MISSING):
@@ -68,7 +80,8 @@ class ScenarioRunner:
             await rounds.stop()
         self.has_late_results |= rounds.has_late_results()
         final_doubt = doubt()
-        await self._learn_varying_fields(rounds, final_doubt)
+        if not learns:
+            await self._learn_varying_fields(rounds, final_doubt)
         rounds.verdicts = rounds.judged(final_doubt)
         former = rounds.former_harms()
         self.harms += [*(harm for each in rounds.verdicts for harm in each.harms), *former]
@@ -107,8 +120,29 @@ class ScenarioRunner:
             # No other job may run, or a field that it has corrupted would be ignored from now on.
             async with self._system.turns.alone():
                 if is_due():  # another job may have found the field meanwhile
-                    await self._driver.learn_varying_fields(self._system, may_be_chance)
+                    await self._run_without_faults(may_be_chance)
                     self._extra_baseline_rounds += 1
+
+    async def _run_without_faults(self, may_be_chance: Callable[[], bool]) -> None:
+        """Run the input without faults, and stop comparing the fields that change by themselves.
+
+        One round shows a field such as the current minute. A field that changes by chance may need
+        far more results than the search has seen, so backlogs follow while `may_be_chance`.
+        """
+        deadline, backlog = trio.current_time() + CHANCE_S, Scenario(faults=(BACKLOG,))
+        is_impossible = why_impossible(backlog, self._system.profile, has_cluster=False)
+        further = Scenario() if is_impossible else backlog
+
+        def is_open() -> bool:
+            return trio.current_time() < deadline and may_be_chance()
+
+        while True:
+            async with self._start(Scenario(), is_thorough=True, learns=True) as rounds:
+                await rounds.run_round(Scenario())
+                while rounds.can_go_on and not rounds.is_full and is_open():
+                    await rounds.run_round(further, deadline)
+            if not is_open():
+                return
 
     async def rerun(
         self, *scenarios: Scenario, is_thorough: bool, cut_s: float = math.inf

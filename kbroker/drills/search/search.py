@@ -41,7 +41,6 @@ if TYPE_CHECKING:
 
 ESSENTIAL_RETRIES: Final = 2  # a busy machine must not fail a service by making it miss a moment
 GIVING_WAY_S: Final = 15.0  # that a job gets to stop its service when another must run alone
-START_RECORDS_MAX: Final = 10_000  # backlog records on one start; their results slow later rounds
 
 
 class Search:
@@ -117,8 +116,10 @@ class Search:
         """Add each harm that counts to `self.verdicts`, unless they have such a failure already.
 
         They may lack harm that only a rerun has seen, or whose scenario has passed a second try.
+        Harm without any fault fails the baseline run instead: see `harm_without_faults.py`.
         """
-        harms, verdicts = self._scenario_runner.harms, self.verdicts
+        harms = [each for each in self._scenario_runner.harms if each.observed.scenario.faults]
+        verdicts = self.verdicts
         failed = {
             (error.rule, error.service)
             for scenario in verdicts
@@ -277,9 +278,7 @@ class Search:
 
     def _take_next(self, rounds: Rounds, last: Verdict) -> Scenario | None:
         """Take the next scenario for the running service, or return None to have it stopped."""
-        copies = sum(each.backlog_copies for each in rounds.scenarios)
-        is_full = copies * self._system.profile.seed_records > START_RECORDS_MAX
-        if is_full or not rounds.can_go_on or self._system.turns.should_leave:
+        if rounds.is_full or not rounds.can_go_on or self._system.turns.should_leave:
             return None
         # A new error is confirmed at once, so that later rounds with that bug need no reruns.
         can_wait = self._suspected or self._scenario_runner.has_late_results

@@ -14,12 +14,12 @@ from kbroker.drills.judge.explain.findings import explain, with_cause
 from kbroker.drills.judge.grade.cases import Case, Kind, graded
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import NO_RESULT
-from kbroker.drills.own_findings import own_finding
+from kbroker.drills.own_findings import own_finding, worst_first
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.wording import names_text
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
     from kbroker.drills.judge.compare.expected_results import ExpectedResults
     from kbroker.drills.judge.compare.outputs import Output
@@ -36,6 +36,11 @@ _SKIPS: Final = (
     f"unless the service drops them by design. {CANNOT_JUDGE}",
     "handle every polled record before its commit. If results are only late, raise --patience. If "
     "only the last one of each key counts, give its topic cleanup.policy=compact in the seed",
+)
+_MAY_BE_STATE: Final = (
+    "The first start of the service had no result for these records, and later starts had. That "
+    "is a loss, unless the service keeps state from one start to the next.",
+    "to find out, give --setup a command that removes that state",
 )
 _OVERWRITES: Final = (
     "One record's result takes the place of another's, as when a buffer is reused before its "
@@ -77,6 +82,27 @@ def losses(options: Options, run: BaselineRun, reference: Reference) -> Verdict 
             found = _findings(options, reference, one, harm)
             return Verdict(one.observed, [replace(with_cause(e, *why), id=name) for e in found])
     return None
+
+
+def in_discarded(
+    options: Options, reference: Reference, rounds: Sequence[BaselineRound], starts_afresh: bool
+) -> list[DrillFinding]:
+    """Return the harm in rounds on one start, which have made way for rounds on fresh starts.
+
+    State may give a later round other results, but explains no duplicate that breaks a promise.
+    It explains a loss in the first round only if a start may know of the earlier ones.
+    """
+    expected_results, found = reference.expected_results, []
+    for each in rounds:
+        own = expected_results.differences_in(each.page, each.outputs)
+        if each is rounds[0] and each.is_committed and not (own.wrong or own.additional):
+            lost = [e for e in own.missing if expected_results.owner_in(each.page, e) is not None]
+            for loss in _findings(options, reference, each, Differences(missing=lost)):
+                doubtful = replace(with_cause(loss, *_MAY_BE_STATE), level="warning")
+                found.append(with_cause(loss, *_SKIPS) if starts_afresh else doubtful)
+        copies = _findings(options, reference, each, Differences(duplicated=own.duplicated))
+        found += [finding for finding in copies if finding.level == "error"]
+    return sorted(found, key=worst_first)
 
 
 def unaccounted(expected: ExpectedResults, baseline: BaselineRound) -> Iterator[DrillFinding]:

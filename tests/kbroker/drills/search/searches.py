@@ -22,6 +22,7 @@ from tests.kbroker.drills.samples import (
     observed,
     options,
     profile,
+    round_with,
     scenario,
     working,
 )
@@ -49,6 +50,7 @@ class World:
         for step in (each for each in vars(Driver) if not each.startswith("_")):
             setattr(self.driver, step, getattr(self, step))
         self.books, self.starts, self.nodes = Books(), [], []
+        self.faultless_starts = []  # which look for varying fields, and are not among `starts`
         self.open_count = 0
         self.reported_s = {}  # when each scenario was first reported as failed
         self.loses = lambda name: False
@@ -70,6 +72,9 @@ class World:
 
     async def run_round(self, live, scenario, cut_s=None, results_of=None, **fields):
         await trio.sleep(self.round_s + scenario.is_drawn * scenario.wait_s)
+        if not scenario.faults and not live.names:
+            self.starts.pop()
+            self.faultless_starts.append(live.names)
         live.names.append(name := str(scenario))
         self.books.ledger = live.ledger
         _, orders = self.books.open()
@@ -79,6 +84,8 @@ class World:
         self.books.add(*(results_of or self.results_of)(orders))
         live.ledger.end_round(number := len(live.names))
         usual = {"findings": self.findings(name), "output": "printed"}
+        if not scenario.faults:
+            return round_with(number=number)
         return observed(name, number=number, **usual | fields)
 
     async def conclude(self, live, rounds):
@@ -94,9 +101,6 @@ class World:
         live.limits = limits
         return await self.conclude(live, rounds)
 
-    async def learn_varying_fields(self, system, may_be_chance):
-        pass
-
     async def stop_services(self, live, rounds):
         return rounds
 
@@ -111,7 +115,7 @@ class World:
         seems_separate=False,
         **asked,
     ):
-        system = System(
+        system = self.system = System(
             options=options(**asked),
             template=None,
             profile=profile(calls=working(DB, Link("cache"), Site.WRITE, Site.COMMIT)),

@@ -14,6 +14,7 @@ from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.judge.inputs import BaselineRound
 from kbroker.drills.plan.fixed import fixed_part
 from kbroker.drills.plan.waiting import limits_of
+from kbroker.drills.run.services.resource_usage import Usage
 from kbroker.drills.search import baseline_run
 from kbroker.drills.search.baseline_run import BaselineRunner
 from kbroker.drills.seed.inputs import Template
@@ -200,6 +201,39 @@ async def test_a_loss_in_the_second_round_fails_unless_state_or_a_delay_explains
     rounds.are_late = are_late
     verdict, _ = await run(rounds, WITH_IDS)
     assert ([each.rule for each in verdict.errors], len(rounds.kinds)) == (rules, len(counts))
+
+
+@pytest.mark.parametrize(("setup", "level"), [("clear", "error"), (None, "warning")])
+async def test_a_loss_in_the_first_round_fails_unless_state_of_an_earlier_start_may_explain_it(
+    rounds, setup, level
+):
+    rounds.results_of = lambda _, values: map(record, values[len(rounds.kinds) == 1 :])
+    verdict, _ = await run(rounds, WITH_IDS, setup=setup)
+    assert [(each.rule, each.level) for each in verdict.findings] == [("lost", level)]
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_afresh"),
+    [({}, True), ({"files": {"/seen.db"}}, False), ({"servers": {"port 5432"}}, False)],
+)
+def test_a_service_that_was_seen_to_use_no_file_and_no_server_starts_afresh(changes, is_afresh):
+    assert baseline_run._starts_afresh(options(), Usage(is_seen=True, **changes)) is is_afresh
+    assert not baseline_run._starts_afresh(options(), Usage(is_seen=False, **changes))
+
+
+@pytest.mark.parametrize("number", [1, 2])
+@pytest.mark.parametrize(
+    ("expect", "rules"), [("at-least-once", []), ("exactly-once", ["duplicated"])]
+)
+async def test_a_single_duplicate_in_the_baseline_run_fails_if_it_breaks_a_promise(
+    rounds, number, expect, rules
+):
+    def results_of(_, values):
+        return map(record, values + values[: len(rounds.kinds) == number])
+
+    rounds.results_of = results_of
+    verdict, _ = await run(rounds, WITH_IDS, expect=expect)
+    assert [each.rule for each in verdict.findings] == rules
 
 
 async def test_a_service_that_has_results_only_for_later_input_has_lost_the_first(rounds):

@@ -10,6 +10,7 @@ from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import CHECKER, level_of
 from kbroker.drills.judge.rounds import judge_start
 from kbroker.drills.report_types import Diagnosis
+from kbroker.drills.search import scenario_runner
 from kbroker.drills.search.rounds import Rounds
 from kbroker.drills.search.search import GIVING_WAY_S
 from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX
@@ -211,21 +212,20 @@ async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autoju
 # An invariant allows the result, so that no repeats follow, but it may still hide a repeat.
 @pytest.mark.parametrize(("has_invariant", "after_starts"), [(False, [1, 2, 3]), (True, [1])])
 async def test_a_wrong_result_in_any_round_is_checked_by_another_baseline_round(
-    autojump_clock, world, has_invariant, after_starts
+    autojump_clock, world, monkeypatch, has_invariant, after_starts
 ):
-    async def learn_varying_fields(system, may_be_chance):
-        baseline_rounds.append(len(world.starts))
-
     async def run_round(live, scenario, cut_s=None):
         observed = await world.run_round(live, scenario)
+        if not scenario.faults:
+            baseline_rounds.append(len(world.starts))
         for each in live.late:
             live.ledger.add(invoice(each, minute=2))
         live.ledger.end_round(observed.number)
         return observed
 
     baseline_rounds, world.loses = [], lambda name: name == RESETS[1]
-    world.driver.learn_varying_fields = learn_varying_fields
     world.driver.run_round = run_round
+    monkeypatch.setattr(scenario_runner, "CHANCE_S", 0)
     world.books.expected_results.may_differ = has_invariant
     await world.run(RESETS[:2])
     assert baseline_rounds == after_starts
@@ -235,16 +235,18 @@ async def test_the_time_of_another_baseline_round_does_not_count_as_a_wait_for_r
     autojump_clock, world, monkeypatch
 ):
     def judge(options, reference, start):
-        times_s.append(start.observed_s)
+        if start.rounds[0].scenario.faults:
+            times_s.append(start.observed_s)
         return judge_start(options, reference, start)
 
-    async def learn_varying_fields(system, may_be_chance):
-        baseline_rounds_s.append(trio.current_time())
-        await trio.sleep(1)
+    async def run_round(live, scenario, cut_s=None):
+        if not scenario.faults:
+            baseline_rounds_s.append(trio.current_time())
+        return await world.run_round(live, scenario)
 
     times_s, baseline_rounds_s = [], []
     monkeypatch.setattr("kbroker.drills.search.rounds.judge_start", judge)
-    world.driver.learn_varying_fields = learn_varying_fields
+    world.driver.run_round = run_round
     monkeypatch.setattr(Rounds, "has_wrong_results", lambda _: True)
     await world.run(RESETS[:1])
     assert max(times_s) <= baseline_rounds_s[0]

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from kbroker.drills.events.observations import Violation
 from kbroker.drills.events.summary import RoundSummary
+from kbroker.drills.search.harm_without_faults import try_without_fault
 from kbroker.drills.seen_harm import Doubt, Reason, SeenHarm, outcome_of
 from kbroker.drills.wording import RESULT_HARMS
 from tests.kbroker.drills.samples import Books, checked, invoice, observed, record
@@ -16,6 +17,7 @@ from tests.kbroker.drills.samples import Books, checked, invoice, observed, reco
 from .searches import RESETS, World, accepting, failed
 
 FIRST, SECOND = RESETS[:2]
+BACKLOG = "idle+backlog"
 BEST_FIRST = ["ok", "inconclusive", "failed"]
 HARMS = st.builds(
     SeenHarm,
@@ -151,33 +153,80 @@ async def test_a_further_result_of_no_record_fails_at_once_only_if_input_was_rea
     assert levels(verdict) == [("duplicated", level)]
 
 
+def paid(ids, **first):
+    """Return results with a constant field and one that depends on the input."""
+    fields = [{"state": "paid", "total": at} for at in range(3)]
+    return [invoice(e, **own) for e, own in zip(ids, [fields[0] | first, *fields[1:]], strict=True)]
+
+
 @pytest.mark.parametrize(("field", "is_chance"), [("state", True), ("total", False)])
 async def test_only_a_field_that_does_not_depend_on_the_input_is_watched_for_longer(
     autojump_clock, world, field, is_chance
 ):
-    def right(ids):
-        return [invoice(each, state="paid", total=at) for at, each in enumerate(ids)]
+    world.books, world.results_of = Books(paid), paid
+    change_once(world, lambda ids: paid(ids, **{field: 7}))
+    assert failed(await world.run([FIRST])) == {FIRST: (0, None)}
+    assert (BACKLOG in world.faultless_starts[0]) == is_chance
 
-    async def learn_varying_fields(system, may_be_chance):
-        answers.append(may_be_chance())
 
-    answers, world.books, world.results_of = [], Books(right), right
-    world.driver.learn_varying_fields = learn_varying_fields
-    first = {"state": "paid", "total": 0, field: 7}
-    change_once(world, lambda ids: [invoice(ids[0], **first), *right(ids)[1:]])
-    assert (failed(await world.run([FIRST])), answers) == ({FIRST: (0, None)}, [is_chance])
+def change_in_backlog(world, change):
+    """Let `change` give the results of one of the many copies of a backlog, but not of the last."""
+    run_round = world.driver.run_round
+
+    async def with_backlog(live, scenario, cut_s=None):
+        if str(scenario) == BACKLOG and BACKLOG not in live.names:
+            world.books.ledger = live.ledger
+            world.books.add(*change(world.books.open()[1]))
+        return await run_round(live, scenario)
+
+    world.driver.run_round = with_backlog
+
+
+@pytest.mark.parametrize(
+    ("change", "failures"),
+    [
+        pytest.param(lambda ids: paid(ids, state="slow"), set(), id="chance"),
+        pytest.param(lambda ids: paid(ids, total=7), {FIRST, BACKLOG}, id="a race"),
+        pytest.param(lambda ids: paid(ids)[1:], {FIRST, BACKLOG}, id="a loss"),
+    ],
+)
+async def test_a_backlog_shows_a_field_that_rarely_changes_and_its_own_harm_counts(
+    autojump_clock, world, change, failures
+):
+    world.books, world.results_of = Books(paid), paid
+    change_once(world, lambda ids: paid(ids, state="slow"))
+    change_in_backlog(world, change)
+    has_failed = bool(failed(await world.run([FIRST])))
+    left = {str(each.observed.scenario) for each in world.runner.harms if each.reason is None}
+    assert (left, has_failed) == (failures, bool(failures))
+
+
+async def test_a_service_that_needs_a_start_for_each_round_gets_several_to_show_a_field_of_chance(
+    autojump_clock, world
+):
+    def results_of(ids):
+        return paid(ids, state="slow" if len(world.faultless_starts) == 5 else "paid")
+
+    world.books, world.results_of = Books(paid), results_of
+    change_once(world, lambda ids: paid(ids, state="slow"))
+    assert failed(await world.run([FIRST], can_share_start=False)) == {}
+    assert world.faultless_starts == [["idle"]] * 5
+
+
+async def test_a_loss_while_kbroker_looks_for_a_varying_field_fails_the_baseline_run(
+    autojump_clock, world
+):
+    world.books = Books(lambda ids: [invoice(each, minute=1) for each in ids])
+    world.results_of = lambda ids: [invoice(each, minute=2) for each in ids]
+    world.loses = lambda name: name == "idle" and len(world.faultless_starts) == 1
+    await world.run([FIRST])
+    found = await try_without_fault(world.system, None, world.search.verdicts, world.runner.harms)
+    assert "without any fault, though not in every run" in found.verdict.errors[0].message
 
 
 async def test_a_minute_that_changes_in_many_jobs_at_once_fails_none(autojump_clock, world):
-    async def learn_varying_fields(system, may_be_chance):
-        await trio.sleep(5)
-        page, ids = world.books.open()
-        world.books.add(*world.results_of(ids))
-        world.books.expected_results.learn(page)
-
     world.books = Books(lambda ids: [invoice(each, minute=1) for each in ids])
     world.results_of = lambda ids: [invoice(each, minute=2) for each in ids]
-    world.driver.learn_varying_fields = learn_varying_fields
     verdicts = await world.run(RESETS, jobs=8, seems_separate=True)
     assert [each.findings for each in verdicts.values()] == [[]] * len(RESETS)
 
