@@ -203,8 +203,8 @@ class Store:
         await write_records(cluster, SCHEMAS_TOPIC, given)
         await self._replay.catch_up(cluster)
         self._check_writer()
-        self._is_certain = True
         await share_ids(self._hub, self._replay.state)
+        self._is_certain = True
 
     def _check_writer(self) -> None:
         if self._replay.state.writer != self._name:
@@ -240,13 +240,18 @@ async def read_state(cluster: Cluster) -> State:
 async def share_ids(hub: Nodes, state: State) -> None:
     """Give the state and the running nodes' files the highest ids that any of them has.
 
-    A node that fails only causes a warning, because the topic has the ids too.
+    A node that fails only causes a warning if the topic or another node has the ids. Otherwise this
+    raises ControlError, since the next id may be one that records already have.
     """
-    for node in await hub.running():
+    nodes, failures = await hub.running(), []
+    for node in nodes:
         try:
             state.count_ids(await node.ask(Calls.keep_schema_ids, last_ids=dict(state.last_ids)))
         except ControlError as error:
             logger.warning("Node %d cannot keep the highest schema ids: %s", node.id, error)
+            failures.append(error)
+    if failures and len(failures) == len(nodes) and not any(state.last_ids.values()):
+        raise ControlError(f"No schema id is known to be unused. {failures[0]}") from failures[0]
 
 
 def stored_form(record: Record, writer: str | None = None) -> GivenRecord:

@@ -10,6 +10,7 @@ from confluent_kafka.admin import AdminClient
 from kbroker import testing
 from kbroker.compat.kit import waiting
 from kbroker.services.registry.decoding import Decoder
+from kbroker.services.registry.errors import Code
 from kbroker.services.registry.schema import Schema
 from kbroker.services.registry.state import Version, writer_record
 from tests.kbroker.services.registry.clients import Http, record, reference
@@ -162,9 +163,24 @@ def test_the_ids_of_an_earlier_release_are_noted_at_the_first_request(tmp_path):
 @pytest.mark.parametrize("content", ["{", "[]", '{".": "7"}'])
 def test_a_damaged_file_of_ids_is_reported_and_the_registry_works(tmp_path, caplog, content):
     with on_kept_data(tmp_path) as kafka:
-        (tmp_path / "data" / "kbroker.schema-ids-checkpoint").write_text(content)
         assert Http(kafka.registry_url).register("a", record("A")) == 1
+        (tmp_path / "data" / "kbroker.schema-ids-checkpoint").write_text(content)
+        assert Http(kafka.registry_url).register("b", record("B")) == 2
     assert "kbroker.schema-ids-checkpoint is damaged" in caplog.text
+
+
+def test_no_id_is_given_while_the_topic_is_lost_and_the_file_of_ids_is_damaged(tmp_path):
+    file = tmp_path / "data" / "kbroker.schema-ids-checkpoint"
+    with on_kept_data(tmp_path) as kafka:
+        assert Http(kafka.registry_url).register("a", record("A")) == 1
+        delete_topic(kafka)
+    file.write_text("{")
+    with on_kept_data(tmp_path) as kafka:
+        api = Http(kafka.registry_url)
+        assert [api.register("b", record("B")) for _ in range(2)] == [Code.STORE_FAILED] * 2
+        assert f"{file} is damaged" in api.message
+        file.write_text('{".": 1}')
+        assert api.register("b", record("B")) == 2
 
 
 def test_nothing_is_served_from_a_topic_that_was_replaced_by_an_unfit_one(api, shared):
