@@ -4,13 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential import group_requests
+from kbroker.compat.kit import group_requests
 from kbroker.wire.codec import decode, encode
-from kbroker.wire.messages.join_group import (
-    JoinGroupRequest,
-    JoinGroupRequestProtocol,
-    JoinGroupResponse,
-)
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from kbroker.wire.records.consumer_protocol_assignment import (
     ConsumerProtocolAssignment,
@@ -23,6 +18,10 @@ from .topic_requests import assert_none
 
 if TYPE_CHECKING:
     from kbroker.compat.raw import RawClient
+    from kbroker.wire.messages.join_group import (
+        JoinGroupRequest,
+        JoinGroupResponse,
+    )
 
 PARTITIONS = 4
 
@@ -33,11 +32,9 @@ def group_type(raw: RawClient, group: str) -> str:
 
 
 def classic_request(group: str, topic: str, member_id: str = "") -> JoinGroupRequest:
-    request = group_requests.join(group, member_id, session_ms=45_000, topic=topic)
     # Current consumers send version 3, which includes the owned partitions.
     metadata = b"\0\3" + encode(ConsumerProtocolSubscription(topics=[topic]), 3)
-    request.protocols = [JoinGroupRequestProtocol(name="range", metadata=metadata)]
-    return request
+    return group_requests.join(group, member_id, session_ms=45_000, protocols={"range": metadata})
 
 
 def classic_join(raw: RawClient, request: JoinGroupRequest) -> JoinGroupResponse:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any
 
-from kbroker.compat.differential import group_requests
-from kbroker.compat.kit.request_for import NO_ID, committed_offsets
+from kbroker.compat.kit import group_requests
+from kbroker.compat.kit.request_for import NO_ID
 from kbroker.compat.kit.waiting import read_until
 from kbroker.compat.patience import patience
 from kbroker.compat.served import Prefer
@@ -22,7 +22,6 @@ from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import (
-    OffsetFetchRequestTopics,
     OffsetFetchResponse,
     OffsetFetchResponseGroup,
 )
@@ -122,11 +121,8 @@ def fetch_offsets(
     require_stable: bool = False,
 ) -> OffsetFetchResponseGroup:
     """Fetch a group's committed offsets, for these partitions or for all."""
-    request = committed_offsets(group, require_stable=require_stable)
-    if topics is not None:
-        request.groups[0].topics = [
-            OffsetFetchRequestTopics(name, partition_indexes=some) for name, some in topics.items()
-        ]
+    asked = None if topics is None else [(name, NO_ID, some) for name, some in topics.items()]
+    request = group_requests.fetch_offsets(9, group, asked, require_stable=require_stable)
     return raw.ask(request, Prefer(9), OffsetFetchResponse).groups[0]
 
 

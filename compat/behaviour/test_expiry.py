@@ -32,9 +32,9 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
     records_of,
 )
-from kbroker.compat.differential import group_requests
-from kbroker.compat.differential.group_requests import assignment
+from kbroker.compat.kit import group_requests
 from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.group_requests import assignment
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest
 

@@ -24,8 +24,8 @@ from kbroker.compat.behaviour.groups import (
 )
 from kbroker.compat.behaviour.release import serves
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
-from kbroker.compat.differential import group_requests
-from kbroker.compat.differential.group_requests import assignment, subscription
+from kbroker.compat.kit import group_requests
+from kbroker.compat.kit.group_requests import assignment, subscription
 from kbroker.compat.kit.waiting import attempts, comes_to, read_until, until
 from kbroker.compat.marks import Sees
 from kbroker.compat.served import Prefer

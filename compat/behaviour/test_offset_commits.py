@@ -16,9 +16,8 @@ from kbroker.compat.behaviour.groups import (
 )
 from kbroker.compat.behaviour.release import serves, versions
 from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, make_topic
-from kbroker.compat.differential import group_requests
-from kbroker.compat.differential.group_requests import assignment
-from kbroker.compat.kit import request_for
+from kbroker.compat.kit import group_requests, request_for
+from kbroker.compat.kit.group_requests import assignment
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.marks import Needs, Sees
 from kbroker.compat.served import Prefer
@@ -34,8 +33,6 @@ from kbroker.wire.messages.offset_delete import OffsetDeleteResponse
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
-    OffsetFetchRequestTopic,
-    OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
 
@@ -115,8 +112,7 @@ def test_every_single_group_offset_fetch_version_returns_the_committed_offset(
 ) -> None:
     committed_epoch = 0 if serves(raw, OffsetCommitRequest, 6) else -1
     assert_none(commit(raw, group, topic, 9, metadata="m", leader_epoch=committed_epoch))
-    wanted = OffsetFetchRequestTopic(name=topic, partition_indexes=[0, 1])
-    request = OffsetFetchRequest(group_id=group, topics=[wanted])
+    request = group_requests.fetch_offsets(version, group, [(topic, request_for.NO_ID, [0, 1])])
     response = raw.ask(request, version, OffsetFetchResponse)
     assert_none(response.error_code)
     (found,) = response.topics
@@ -164,10 +160,7 @@ def test_offsets_are_committed_and_fetched_by_topic_id_in_version_10(
     assert_error(commit_to(b"\x09" * 16), ErrorCode.UNKNOWN_TOPIC_ID)
 
     def fetch_of(topic_id: bytes) -> tuple[int, int]:
-        wanted = OffsetFetchRequestTopics(topic_id=topic_id, partition_indexes=[0])
-        request = OffsetFetchRequest(
-            groups=[OffsetFetchRequestGroup(group_id=group, topics=[wanted])]
-        )
+        request = group_requests.fetch_offsets(10, group, [("", topic_id, [0])])
         (topic,) = raw.ask(request, 10, OffsetFetchResponse).groups[0].topics
         assert topic.topic_id == topic_id
         return topic.partitions[0].error_code, topic.partitions[0].committed_offset

@@ -14,8 +14,7 @@ from kbroker.compat.behaviour.topic_requests import (
     make_topic,
     produce,
 )
-from kbroker.compat.differential import group_requests
-from kbroker.compat.kit import request_for
+from kbroker.compat.kit import group_requests, request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse

@@ -10,15 +10,13 @@ from kbroker.compat.behaviour.groups import commit
 from kbroker.compat.behaviour.release import versions
 from kbroker.compat.behaviour.topic_requests import assert_none, make_topic
 from kbroker.compat.behaviour.transactions import assert_unverified
+from kbroker.compat.kit import group_requests
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.marks import Newer, Sees
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
-    OffsetFetchRequestGroup,
-    OffsetFetchRequestTopic,
-    OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
@@ -50,18 +48,10 @@ def positions(
     version: int | Prefer = Prefer(9),
 ) -> list[tuple[int, int]]:
     """Return (error code, committed offset) for both partitions."""
-    name, topic_id = topic
-    if isinstance(version, int) and version < 8:
-        old = OffsetFetchRequestTopic(name=name, partition_indexes=[0, 1])
-        request = OffsetFetchRequest(group_id=group, topics=[old], require_stable=stable)
-        answer = raw.ask(request, version, OffsetFetchResponse)
-        assert_none(answer.error_code)
-        return [(p.error_code, p.committed_offset) for p in answer.topics[0].partitions]
-    wanted = OffsetFetchRequestTopics(name=name, topic_id=topic_id, partition_indexes=[0, 1])
-    request = OffsetFetchRequest(
-        groups=[OffsetFetchRequestGroup(group_id=group, topics=[wanted])], require_stable=stable
-    )
-    found = raw.ask(request, version, OffsetFetchResponse).groups[0]
+    form = version if isinstance(version, int) else version.version
+    request = group_requests.fetch_offsets(form, group, [(*topic, [0, 1])], require_stable=stable)
+    answer = raw.ask(request, version, OffsetFetchResponse)
+    found = answer if form < 8 else answer.groups[0]
     assert_none(found.error_code)
     return [(p.error_code, p.committed_offset) for p in found.topics[0].partitions]
 

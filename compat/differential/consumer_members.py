@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import wraps
 from typing import TYPE_CHECKING, Any
 
+from kbroker.compat.kit.group_requests import REBALANCE_MS
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import (
@@ -16,8 +17,8 @@ from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
+from .classic_members import await_coordinator
 from .config_requests import GROUP, SET, Applied, alter
-from .group_requests import REBALANCE_MS, await_coordinator
 from .topic_requests import make_topic
 
 if TYPE_CHECKING:

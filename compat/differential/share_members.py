@@ -18,8 +18,8 @@ from kbroker.wire.messages.share_group_heartbeat import (
 )
 from kbroker.wire.uuids import uuid_text
 
+from .classic_members import await_coordinator
 from .config_requests import GROUP, SET, Applied, alter
-from .group_requests import await_coordinator
 from .topic_requests import batch, fill, make_topic
 
 if TYPE_CHECKING:

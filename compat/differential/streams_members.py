@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from kbroker.compat.kit.group_requests import REBALANCE_MS
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
 from kbroker.wire.messages.streams_group_heartbeat import (
@@ -14,8 +15,8 @@ from kbroker.wire.messages.streams_group_heartbeat import (
     Topology,
 )
 
+from .classic_members import await_coordinator
 from .consumer_members import Group
-from .group_requests import REBALANCE_MS, await_coordinator
 
 if TYPE_CHECKING:
     from .consumer_members import Stage

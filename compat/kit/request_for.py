@@ -13,7 +13,6 @@ from kbroker.wire.messages import create_topics as _create_topics
 from kbroker.wire.messages import delete_records as _delete_records
 from kbroker.wire.messages import describe_log_dirs as _log_dirs
 from kbroker.wire.messages import fetch as _fetch
-from kbroker.wire.messages import join_group as _join_group
 from kbroker.wire.messages import list_offsets as _list_offsets
 from kbroker.wire.messages import metadata as _metadata
 from kbroker.wire.messages import offset_commit as _offset_commit
@@ -21,7 +20,6 @@ from kbroker.wire.messages import offset_delete as _offset_delete
 from kbroker.wire.messages import offset_fetch as _offset_fetch
 from kbroker.wire.messages import offset_for_leader_epoch as _epochs
 from kbroker.wire.messages import produce as _produce
-from kbroker.wire.messages import sync_group as _sync_group
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -136,31 +134,6 @@ def delete_records(
     before = _delete_records.DeleteRecordsPartition(partition_index=partition, offset=offset)
     one = _delete_records.DeleteRecordsTopic(name=topic, partitions=[before])
     return _delete_records.DeleteRecordsRequest(topics=[one], timeout_ms=timeout_ms)
-
-
-def join(
-    group: str, protocols: Mapping[str, bytes], *, protocol_type: str = "consumer", **fields: Any
-) -> _join_group.JoinGroupRequest:
-    """`protocols` maps the name of each protocol to its metadata."""
-    offered = [
-        _join_group.JoinGroupRequestProtocol(name=n, metadata=m) for n, m in protocols.items()
-    ]
-    return _join_group.JoinGroupRequest(
-        group_id=group, protocol_type=protocol_type, protocols=offered, **fields
-    )
-
-
-def sync(
-    group: str, member_id: str, generation: int, assignments: Mapping[str, bytes], **fields: Any
-) -> _sync_group.SyncGroupRequest:
-    """`assignments` maps member ids to their assignments."""
-    given = [
-        _sync_group.SyncGroupRequestAssignment(member_id=member, assignment=assignment)
-        for member, assignment in assignments.items()
-    ]
-    return _sync_group.SyncGroupRequest(
-        group_id=group, member_id=member_id, generation_id=generation, assignments=given, **fields
-    )
 
 
 def commit(

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, cast
 import trio
 
 from kbroker.broker.coordinators.runtime.finder import partition_for
-from kbroker.compat.kit import request_for
+from kbroker.compat.kit import group_requests
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.producers import TransactionalState
 from kbroker.wire.api_keys import API_TABLE, ApiKey
@@ -257,8 +257,8 @@ async def members(world: World) -> Parts:
 
     async def join() -> None:
         client = await world.connect()
-        request = request_for.join(
-            group, {"range": bytes(8)}, session_timeout_ms=30_000, rebalance_timeout_ms=30_000
+        request = group_requests.join(
+            group, protocols={"range": bytes(8)}, session_ms=30_000, rebalance_ms=30_000
         )
         answer = await client.call(request, join_group.JoinGroupResponse, 3)
         assert answer.error_code == ErrorCode.NONE
@@ -277,8 +277,8 @@ async def pending_members(world: World) -> Parts:
     ids: list[str] = []
     for _ in range(3):
         answer = await world.ask(
-            request_for.join(
-                group, {"range": bytes(8)}, session_timeout_ms=30_000, rebalance_timeout_ms=30_000
+            group_requests.join(
+                group, protocols={"range": bytes(8)}, session_ms=30_000, rebalance_ms=30_000
             ),
             4,
         )

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.differential.classic_members import await_coordinator
 from kbroker.compat.differential.config_requests import (
     DELETE,
     GROUP,
@@ -15,7 +16,6 @@ from kbroker.compat.differential.config_requests import (
     alter,
     node_id,
 )
-from kbroker.compat.differential.group_requests import await_coordinator
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.produce import ends, read_back
 from kbroker.compat.differential.scenarios.topics import MISSING_BROKER

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.group_requests import await_coordinator
+from kbroker.compat.differential.classic_members import await_coordinator
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import batch, make_topic
 from kbroker.compat.differential.transactional_producer import await_transactions

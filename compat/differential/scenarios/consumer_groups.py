@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from kbroker.compat.differential.classic_members import probe_commit
 from kbroker.compat.differential.consumer_members import Consumer, Stage, unless_turned_off
-from kbroker.compat.differential.group_requests import commit, leave, probe_commit
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.group_offsets import fetch
 from kbroker.compat.differential.topic_requests import delete, make_topic
@@ -15,6 +15,7 @@ from kbroker.compat.differential.transactional_producer import (
     commit_request,
 )
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.group_requests import commit, leave
 from kbroker.compat.marks import Needs, Sees
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,

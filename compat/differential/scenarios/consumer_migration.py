@@ -4,18 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.differential.classic_members import Member
 from kbroker.compat.differential.consumer_members import Consumer, Stage, unless_turned_off
-from kbroker.compat.differential.group_requests import (
-    Member,
-    commit,
-    heartbeat,
-    join,
-    subscription,
-    sync,
-)
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.consumer_groups import APIS
 from kbroker.compat.differential.scenarios.group_offsets import fetch
+from kbroker.compat.kit.group_requests import commit, heartbeat, join, subscription, sync
 from kbroker.compat.marks import Sees
 from kbroker.wire.codec import encode
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest

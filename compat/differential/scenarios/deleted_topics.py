@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.group_requests import await_coordinator, commit
+from kbroker.compat.differential.classic_members import await_coordinator
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.fetch import fetch, fetch_topic, part
 from kbroker.compat.differential.scenarios.group_offsets import fetch as fetch_offsets
@@ -20,6 +20,7 @@ from kbroker.compat.differential.topic_requests import (
     produce_request,
     usable,
 )
+from kbroker.compat.kit.group_requests import commit
 from kbroker.compat.marks import Needs
 from kbroker.compat.placing import placed
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse

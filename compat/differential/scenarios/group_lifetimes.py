@@ -4,16 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.compat.differential.classic_members import Member, await_coordinator
 from kbroker.compat.differential.config_requests import Applied
-from kbroker.compat.differential.group_requests import (
-    Member,
-    assignment,
-    await_coordinator,
-    commit,
-    join,
-    leave,
-    subscription,
-)
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.group_offsets import fetch
 from kbroker.compat.differential.scenarios.group_states import NEEDED, preparing
@@ -25,6 +17,7 @@ from kbroker.compat.differential.transactional_producer import (
     commit_request,
 )
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.group_requests import assignment, commit, join, leave, subscription
 from kbroker.compat.marks import Needs, Newer
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest

@@ -4,20 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.group_requests import (
-    Member,
-    assignment,
-    await_coordinator,
-    commit,
-    probe_commit,
-    subscription,
-)
+from kbroker.compat.differential.classic_members import Member, await_coordinator, probe_commit
 from kbroker.compat.differential.normal import without_prefix
 from kbroker.compat.differential.peer import SILENCE_S
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.groups import describe
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.group_requests import assignment, commit, fetch_offsets, subscription
 from kbroker.compat.marks import Needs
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
@@ -28,8 +22,6 @@ from kbroker.wire.messages.offset_delete import (
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
-    OffsetFetchRequestTopic,
-    OffsetFetchRequestTopics,
 )
 
 if TYPE_CHECKING:
@@ -42,28 +34,8 @@ def fetch(
     version: int, group: str, asked: Sequence[tuple[Topic, list[int]]] | None
 ) -> OffsetFetchRequest:
     """Build an OffsetFetch for these partitions, or for all."""
-    if version < 8:
-        return OffsetFetchRequest(
-            group_id=group,
-            topics=None
-            if asked is None
-            else [OffsetFetchRequestTopic(name=t.name, partition_indexes=p) for t, p in asked],
-        )
-    return OffsetFetchRequest(groups=[fetch_group(group, asked)])
-
-
-def fetch_group(
-    group: str, asked: Sequence[tuple[Topic, list[int]]] | None
-) -> OffsetFetchRequestGroup:
-    return OffsetFetchRequestGroup(
-        group_id=group,
-        topics=None
-        if asked is None
-        else [
-            OffsetFetchRequestTopics(name=t.name, topic_id=t.id, partition_indexes=p)
-            for t, p in asked
-        ],
-    )
+    topics = None if asked is None else [(topic.name, topic.id, some) for topic, some in asked]
+    return fetch_offsets(version, group, topics)
 
 
 @scenario(OffsetCommitRequest, OffsetFetchRequest)
@@ -125,7 +97,10 @@ def committed(peer: Peer) -> None:
             peer.probe(v + "stable", stable, version)
         if version >= 8:
             several = OffsetFetchRequest(
-                groups=[fetch_group(g, None) for g in (group, peer.coordinated("none"), group)]
+                groups=[
+                    OffsetFetchRequestGroup(g, topics=None)
+                    for g in (group, peer.coordinated("none"), group)
+                ]
             )
             peer.probe(v + "several groups", several, version)
             peer.probe(v + "no groups", OffsetFetchRequest(), version, timeout_s=SILENCE_S)

@@ -8,19 +8,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.group_requests import (
-    Member,
-    assignment,
-    await_coordinator,
-    commit,
-    heartbeat,
-    join,
-    leave,
-    sync,
-)
+from kbroker.compat.differential.classic_members import Member, await_coordinator
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import make_topic
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.group_requests import assignment, commit, heartbeat, join, leave, sync
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.heartbeat import HeartbeatRequest

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.group_requests import (
+from kbroker.compat.differential.classic_members import Member, await_coordinator, await_group
+from kbroker.compat.differential.peer import SILENCE_S
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.kit.group_requests import (
     CONSUMER,
-    Member,
     assignment,
-    await_coordinator,
-    await_group,
     heartbeat,
     join,
     leave,
     subscription,
     sync,
 )
-from kbroker.compat.differential.peer import SILENCE_S
-from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.marks import Needs, Sees
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest

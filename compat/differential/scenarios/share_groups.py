@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.coordinators.share.apis import DELETE, INITIALIZE, READ, SUMMARY, WRITE
 from kbroker.broker.coordinators.share.batches import StateBatch, to_wire
-from kbroker.compat.differential.group_requests import commit
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.boundaries import SIGNED, fields, whole
 from kbroker.compat.differential.scenarios.group_offsets import fetch
 from kbroker.compat.differential.share_members import Stage
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, make_topic
+from kbroker.compat.kit.group_requests import commit
 from kbroker.compat.marks import Needs, Sees, Unsent
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.messages import write_share_group_state

@@ -4,18 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.group_requests import (
-    Member,
-    assignment,
-    await_coordinator,
-    commit,
-    heartbeat,
-    join,
-    leave,
-    sync,
-)
+from kbroker.compat.differential.classic_members import Member, await_coordinator
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.groups import describe
+from kbroker.compat.kit.group_requests import assignment, commit, heartbeat, join, leave, sync
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
 from kbroker.wire.messages.join_group import JoinGroupRequest
 from kbroker.wire.messages.leave_group import LeaveGroupRequest

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from kbroker.compat.differential.classic_members import await_group
 from kbroker.compat.differential.consumer_members import Stage
-from kbroker.compat.differential.group_requests import await_group, commit, join, leave
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.group_offsets import fetch
 from kbroker.compat.differential.streams_members import ROLES, Application, Thread, task_ids
@@ -19,6 +19,7 @@ from kbroker.compat.differential.transactional_producer import (
     commit_request,
 )
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.group_requests import commit, join, leave
 from kbroker.compat.marks import Sees
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest

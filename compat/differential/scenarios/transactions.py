@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.group_requests import await_coordinator, probe_commit
+from kbroker.compat.differential.classic_members import await_coordinator, probe_commit
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.group_offsets import fetch as fetch_offsets
 from kbroker.compat.differential.topic_requests import (

@@ -12,7 +12,7 @@ from fnmatch import fnmatchcase
 from functools import partial
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.group_requests import await_coordinator, probe_commit
+from kbroker.compat.differential.classic_members import await_coordinator, probe_commit
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.boundaries import BY_FIELD, OF_STREAMS, fields, whole
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic

@@ -4,22 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.group_requests import (
-    Member,
-    assignment,
-    await_coordinator,
-    commit,
-    join,
-    leave,
-    probe_commit,
-    subscription,
-    sync,
-)
+from kbroker.compat.differential.classic_members import Member, await_coordinator, probe_commit
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.scenarios.group_offsets import fetch, fetch_group
+from kbroker.compat.differential.scenarios.group_offsets import fetch
 from kbroker.compat.differential.scenarios.groups import describe, join_at_last
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.group_requests import assignment, commit, join, leave, subscription, sync
 from kbroker.compat.marks import Needs, Sees, Unsent
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
@@ -100,7 +91,7 @@ def fetches(peer: Peer) -> None:
             ("groups: around another", [(one, [(topic, [0])]), (two, None), (one, None)]),
             ("groups: all, then none", [(one, None), (one, [])]),
         ):
-            request = OffsetFetchRequest(groups=[fetch_group(g, t) for g, t in of_groups])
+            request = OffsetFetchRequest(groups=[fetch(8, g, t).groups[0] for g, t in of_groups])
             peer.probe(f"v{version} {step}", request, version)
 
 

@@ -10,7 +10,6 @@ from kbroker.compat.behaviour.topic_requests import make_topic, produce
 from kbroker.compat.behaviour.transactions import TransactionalProducer
 from kbroker.compat.brokers import HOST, ApacheKafka
 from kbroker.compat.command.assumptions import ONE_BROKER
-from kbroker.compat.differential import group_requests
 from kbroker.compat.differential.recording import SETTINGS
 from kbroker.compat.differential.secured import (
     AUTHORIZING,
@@ -21,6 +20,7 @@ from kbroker.compat.differential.secured import (
     listener_port,
     secured_broker,
 )
+from kbroker.compat.kit import group_requests
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to, until
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse

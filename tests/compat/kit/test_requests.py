@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from kbroker.compat.kit import request_for
+from kbroker.compat.kit import group_requests, request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.producers import ProducerState, TransactionalState
 from kbroker.storage.record.batch import BatchHeader, records
@@ -50,8 +50,14 @@ def case(request, **expected):
         case(request_for.list_offset("t", 5), partition_index=0, timestamp=5, replica_id=-1),
         case(request_for.list_offset("t", 5), current_leader_epoch=-1),
         case(request_for.delete_records("t", 5), partition_index=0, offset=5, timeout_ms=10_000),
-        case(request_for.join("g", {"a": b"m"}), protocol_type="consumer", name="a", metadata=b"m"),
-        case(request_for.sync("g", "m", 3, {"n": b"a"}), member_id="m", assignment=b"a"),
+        case(
+            group_requests.join("g", protocols={"a": b"m"}),
+            protocol_type="consumer",
+            name="a",
+            metadata=b"m",
+        ),
+        case(group_requests.sync("g", "m", 3, {"n": b"a"}), member_id="m", assignment=b"a"),
+        case(group_requests.fetch_offsets(7, "g", [("t", b"i", [1])]), group_id="g", name="t"),
         case(request_for.commit("g", "t", {1: 5}), committed_offset=5, committed_leader_epoch=-1),
         case(request_for.commit("g", "t", {1: 5}), generation_id_or_member_epoch=-1),
         case(request_for.delete_offsets("g", {"t": [1]}), name="t", partition_index=1),

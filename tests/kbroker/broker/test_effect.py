@@ -13,7 +13,7 @@ import trio
 from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.errors import StartupError
 from kbroker.broker.node.settings import BrokerSettings
-from kbroker.compat.kit import request_for
+from kbroker.compat.kit import group_requests, request_for
 from kbroker.compat.kit.frames import request_frame, sized
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.broker_values import BROKER_KEYS
@@ -91,8 +91,8 @@ async def coordinate(context: Context) -> None:
 
 async def join(client: Client) -> str:
     answer = await client.call(
-        request_for.join(
-            GROUP, {"range": b""}, session_timeout_ms=10_000, rebalance_timeout_ms=60_000
+        group_requests.join(
+            GROUP, protocols={"range": b""}, session_ms=10_000, rebalance_ms=60_000
         ),
         JoinGroupResponse,
         3,

@@ -5,12 +5,12 @@ from __future__ import annotations
 from itertools import count
 from typing import TYPE_CHECKING
 
-from kbroker.compat.differential.group_requests import commit, heartbeat, join, leave, sync
 from kbroker.compat.differential.placed_topics import place
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.group_offsets import fetch as fetch_offsets
 from kbroker.compat.differential.transactional_producer import Producer, commit_request
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.group_requests import commit, heartbeat, join, leave, sync
 from kbroker.compat.placing import GROUP, TRANSACTION
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest

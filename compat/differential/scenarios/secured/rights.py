@@ -22,7 +22,7 @@ from kbroker.common.security.acl import (
     Permission,
 )
 from kbroker.compat.compare import NOT_REFUSED
-from kbroker.compat.differential.group_requests import await_coordinator
+from kbroker.compat.differential.classic_members import await_coordinator
 from kbroker.compat.differential.rights_requests import Names, requests
 from kbroker.compat.differential.scenarios import Scenario
 from kbroker.compat.differential.scenarios.boundaries import whole

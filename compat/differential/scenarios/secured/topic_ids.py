@@ -6,7 +6,7 @@ from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
 from kbroker.common.security.acl import Acl, AclOperation, AclResource, PatternType, Permission
-from kbroker.compat.differential.group_requests import await_coordinator
+from kbroker.compat.differential.classic_members import await_coordinator
 from kbroker.compat.differential.rights_requests import PRODUCER, TIMEOUT
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.secured import User, add_acls, build, user_name

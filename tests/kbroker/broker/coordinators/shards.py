@@ -25,7 +25,7 @@ from kbroker.broker.coordinators.runtime.deadlines import Deadlines
 from kbroker.broker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.broker.coordinators.runtime.result import Now, Parked, Result
 from kbroker.broker.partitions.commit_queue import CommitFuture, CommitQueue
-from kbroker.compat.kit import request_for
+from kbroker.compat.kit import group_requests, request_for
 from kbroker.config import BrokerConfig
 from kbroker.controller.image.metadata_image import MetadataImage, TopicImage
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
@@ -92,14 +92,14 @@ def join_request(
 ) -> JoinGroupRequest:
     if protocols is None:
         protocols = {"range": subscription("t")}
-    return request_for.join(
+    return group_requests.join(
         group_id,
-        protocols,
+        protocols=protocols,
         protocol_type=protocol_type,
         member_id=member_id,
-        group_instance_id=instance_id,
-        session_timeout_ms=session_timeout_ms,
-        rebalance_timeout_ms=rebalance_timeout_ms,
+        instance=instance_id,
+        session_ms=session_timeout_ms,
+        rebalance_ms=rebalance_timeout_ms,
     )
 
 
@@ -113,14 +113,14 @@ def sync_request(
     protocol_type: str | None = None,
     protocol_name: str | None = None,
 ) -> SyncGroupRequest:
-    return request_for.sync(
+    return group_requests.sync(
         group_id,
         member_id,
         generation_id,
-        assignments or {},
-        group_instance_id=instance_id,
+        assignments,
+        instance=instance_id,
         protocol_type=protocol_type,
-        protocol_name=protocol_name,
+        protocol=protocol_name,
     )
 
 

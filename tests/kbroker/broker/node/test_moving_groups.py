@@ -11,7 +11,7 @@ import trio
 from kbroker.client.admin import topics
 from kbroker.client.admin.cluster_state import ElectionType, elect_leaders
 from kbroker.client.errors import ClientError
-from kbroker.compat.kit import request_for
+from kbroker.compat.kit import group_requests, request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -100,11 +100,11 @@ class Member:
     generation: int = -1
 
     async def join(self, node_id: int) -> JoinGroupResponse:
-        request = request_for.join(
+        request = group_requests.join(
             GROUP,
-            {"range": b""},
-            session_timeout_ms=10_000,
-            rebalance_timeout_ms=10_000,
+            protocols={"range": b""},
+            session_ms=10_000,
+            rebalance_ms=10_000,
             member_id=self.member_id,
         )
         response = await ask(self.cluster, node_id, request, JoinGroupResponse)

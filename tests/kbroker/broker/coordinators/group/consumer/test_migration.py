@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.broker.coordinators.group.consumer.embedded import decode_embedded, encode_assignment
 from kbroker.broker.coordinators.runtime.result import Parked
-from kbroker.compat.kit import request_for
+from kbroker.compat.kit import group_requests
 from kbroker.wire.codec import encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
@@ -31,13 +31,13 @@ class Classic:
         rig, parked = self.rig, Parked()
         owned = [TopicPartition(topic="t", partitions=self.indexes)]
         metadata = encode(ConsumerProtocolSubscription(topics=["t"], owned_partitions=owned), 3)
-        request = request_for.join(
+        request = group_requests.join(
             GROUP,
-            {"sticky": b"\0\3" + metadata},
+            protocols={"sticky": b"\0\3" + metadata},
             member_id=self.member_id,
-            group_instance_id=self.instance_id,
-            session_timeout_ms=10_000,
-            rebalance_timeout_ms=5000,
+            instance=self.instance_id,
+            session_ms=10_000,
+            rebalance_ms=5000,
         )
         rig.uuids += 1
         result = rig.shard.decide_join(request, CLIENT, parked, f"{rig.uuids:032x}", rig.now)

@@ -1,135 +1,38 @@
-"""Requests of group members, in their shortest form, and a member that does what clients do."""
+"""Classic groups for scenarios: a member that does what clients do, and waits for a group."""
 
 from __future__ import annotations
 
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
-from kbroker.compat.kit import request_for
+from kbroker.compat.kit.group_requests import (
+    CONSUMER,
+    REBALANCE_MS,
+    SESSION_MS,
+    fetch_offsets,
+    heartbeat,
+    join,
+    leave,
+    sync,
+)
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
-from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
+from kbroker.wire.messages.leave_group import LeaveGroupRequest
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest
 from kbroker.wire.messages.offset_fetch import (
-    OffsetFetchRequest,
-    OffsetFetchRequestGroup,
     OffsetFetchResponse,
 )
 from kbroker.wire.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Mapping
 
     from kbroker.wire.message import Message
 
     from .peer import Peer, Pending
-
-# Long enough never to expire. Scenarios that test expiry set their own.
-SESSION_MS = REBALANCE_MS = 120_000
-CONSUMER = "consumer"
-
-
-def subscription(*topics: str) -> bytes:
-    """Encode a ConsumerProtocolSubscription v0 of these topics, without user data."""
-    data = b"\0\0" + len(topics).to_bytes(4, "big")
-    for topic in topics:
-        data += len(topic).to_bytes(2, "big") + topic.encode()
-    return data + b"\xff\xff\xff\xff"
-
-
-def assignment(user_data: bytes = b"") -> bytes:
-    """Encode a ConsumerProtocolAssignment v0 without partitions. Some brokers decode it."""
-    return bytes(6) + len(user_data).to_bytes(4, "big") + user_data
-
-
-def join(
-    group: str,
-    member_id: str = "",
-    *,
-    instance: str | None = None,
-    topic: str = "t",
-    protocols: Mapping[str, bytes] | None = None,
-    protocol_type: str = CONSUMER,
-    session_ms: int = SESSION_MS,
-    rebalance_ms: int = REBALANCE_MS,
-) -> JoinGroupRequest:
-    return request_for.join(
-        group,
-        {"range": subscription(topic)} if protocols is None else protocols,
-        protocol_type=protocol_type,
-        member_id=member_id,
-        group_instance_id=instance,
-        session_timeout_ms=session_ms,
-        rebalance_timeout_ms=rebalance_ms,
-    )
-
-
-def sync(
-    group: str,
-    member_id: str,
-    generation: int,
-    assignments: Mapping[str, bytes] | None = None,
-    *,
-    instance: str | None = None,
-    protocol_type: str | None = CONSUMER,
-    protocol: str | None = "range",
-) -> SyncGroupRequest:
-    return request_for.sync(
-        group,
-        member_id,
-        generation,
-        assignments or {},
-        group_instance_id=instance,
-        protocol_type=protocol_type,
-        protocol_name=protocol,
-    )
-
-
-def heartbeat(
-    group: str, member_id: str, generation: int, instance: str | None = None
-) -> HeartbeatRequest:
-    return HeartbeatRequest(group, generation, member_id, group_instance_id=instance)
-
-
-def leave(group: str, version: int, *members: tuple[str, str | None]) -> LeaveGroupRequest:
-    """Build a LeaveGroup for (member id, instance id) pairs. Before v3, it names only the first."""
-    if version < 3:
-        return LeaveGroupRequest(group_id=group, member_id=members[0][0])
-    identities = [MemberIdentity(member_id=m, group_instance_id=i) for m, i in members]
-    return LeaveGroupRequest(group_id=group, members=identities)
-
-
-def commit(
-    group: str,
-    topics: Sequence[tuple[str, bytes, Mapping[int, int]]],
-    *,
-    by: Member | None = None,
-    member_id: str = "",
-    generation: int = -1,
-    instance: str | None = None,
-    retention_ms: int = -1,
-    **of_offsets: Any,
-) -> OffsetCommitRequest:
-    """Build an OffsetCommit from (name, id, offsets by partition) of each topic.
-
-    `by` supplies the member id and the generation. `of_offsets` are `metadata` and `leader_epoch`.
-    """
-    if by is not None:
-        member_id, generation = by.id, by.generation
-    return OffsetCommitRequest(
-        group_id=group,
-        member_id=member_id,
-        generation_id_or_member_epoch=generation,
-        group_instance_id=instance,
-        retention_time_ms=retention_ms,
-        topics=[
-            request_for.commit(group, name, offsets, topic_id=topic_id, **of_offsets).topics[0]
-            for name, topic_id, offsets in topics
-        ],
-    )
 
 
 def probe_commit(peer: Peer, step: str, request: Message, version: int) -> None:
@@ -158,7 +61,7 @@ def await_coordinator(peer: Peer, *groups: str) -> None:
         if peer.connector.is_elsewhere(found.node_id):
             continue  # such as the empty id, which `Peer.coordinated` cannot place
         peer.wait(
-            OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=[])]),
+            fetch_offsets(9, group, []),
             9,
             OffsetFetchResponse,
             # Some brokers refuse to tell the offsets of a group that does not exist yet.
