@@ -66,7 +66,7 @@ class Needs(Mark):
 
 
 class Sees(Mark):
-    """What shows in a check's results. `command/assumptions.py` has the settings of each."""
+    """What shows in a check's results. `command/assumptions.py` says when each is an excuse."""
 
     OTHER_BROKERS, NODE_ID, RACK, LOGIN, OPERATIONS = auto(), auto(), auto(), auto(), auto()
     FEATURES, CONFIGS, TOPIC_DEFAULTS, OFFSETS_TOPIC = auto(), auto(), auto(), auto()

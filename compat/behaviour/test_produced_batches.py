@@ -98,8 +98,9 @@ STYLES = {
 
 def write_two_batches(raw: RawClient, topic: str, style: Style) -> list[int]:
     """Produce two batches, and return the timestamps of their records."""
-    now = now_ms()
-    bases = now - BETWEEN_BATCHES_MS, now
+    # With LogAppendTime, the result of a search for a recent time would depend on the speed.
+    start = now_ms() - 100_000
+    bases = start, start + BETWEEN_BATCHES_MS
     for base in bases:
         assert_none(produce(raw, topic, style.batch(base)).error_code)
     return [base + delta for base in bases for delta in style.timestamp_deltas]

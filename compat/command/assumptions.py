@@ -1,24 +1,28 @@
-"""What the checks assume about the broker, so that none is blamed for its ordinary settings.
+"""What the checks assume about the cluster and the login, so that no broker is blamed for those.
 
-Apache Kafka was recorded as one node with default settings, but for no initial rebalance delay.
-Where the broker is otherwise, the checks that would see it are not judged. A doubt applies to a
-check or step by its marks, and to a step also by its API.
+Apache Kafka was recorded as one node with id 1, without a login or an authorizer. Where the broker
+is otherwise, the checks that would see it are not judged. A doubt applies to a check or step by its
+marks, and to a step also by its API. `experiment.py` finds out what other settings change.
 """
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from kbroker.common.releases.release import find_release
+from kbroker.common.releases.release import NEWEST, find_release
 from kbroker.compat import login
 from kbroker.compat.marks import Mark, Needs, Sees
 from kbroker.compat.reports.circumstances import DENIALS, errors_met
 from kbroker.config.topic import group_keys, topic_keys
+from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION
 
 from .predating import Novelties, may_have_old_coordinator, without_predated
-from .target import DEFAULT_SOURCE
+from .settings import (
+    changed_levels,
+    changed_settings,
+    recorded_levels,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
@@ -30,10 +34,10 @@ if TYPE_CHECKING:
     from .plan import RunPlan
     from .target import Target
 
-    Subjects = Collection[Mark | str]  # marks, the names of APIs, and TEST
+    Subjects = Collection[Mark | str]  # marks, and the names of APIs
 
 DISPOSABLE, ONE_BROKER = Needs.DISPOSABLE.value, Needs.ONE_BROKER.value
-TEST = "every test"
+AUTHORIZER = "authorizer.class.name"
 AUTO_CREATION = "auto.create.topics.enable"
 PROTOCOLS = "group.coordinator.rebalance.protocols"
 
@@ -45,41 +49,9 @@ REPLICAS = (Sees.OTHER_BROKERS, "DescribeQuorum")
 TOKENS = (f"{verb}DelegationToken" for verb in ("Create", "Renew", "Expire", "Describe"))
 LOGIN: Subjects = (Sees.LOGIN, "SaslHandshake", "SaslAuthenticate", *TOKENS)
 CONSUMER_GROUPS = (Sees.CONSUMER_GROUPS, "ConsumerGroupHeartbeat", "ConsumerGroupDescribe")
-STREAMS_GROUPS = (Sees.STREAMS_GROUPS, "StreamsGroupHeartbeat", "StreamsGroupDescribe")
-TRANSACTIONS = (
-    *(Sees.TRANSACTIONS, "InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "EndTxn"),
-    *("TxnOffsetCommit", "WriteTxnMarkers", "DescribeTransactions", "ListTransactions"),
-)
-RECORDS = (Sees.RECORD_RULES, "Produce", "ListOffsets")
 FEATURES = (Sees.FEATURES, "ApiVersions")
-# By a pattern for the start of a broker's config.
-SEE_SETTINGS: dict[str, Subjects] = {
-    r"authorizer\.class\.name": ("CreateAcls", "DescribeAcls", "DeleteAcls"),
-    r"broker\.rack": (Sees.RACK,),
-    r"group\.(consumer|coordinator)\.": CONSUMER_GROUPS,
-    r"group\.streams\.": STREAMS_GROUPS,
-    r"(group\.)?share\.": (Sees.SHARE_GROUPS,),
-    r"group\.m(in|ax)\.": (Sees.GROUP_LIMITS, "JoinGroup"),
-    r"offset\.metadata\.": (Sees.COMMIT_METADATA, "OffsetCommit", "TxnOffsetCommit", "OffsetFetch"),
-    r"transaction\.(max|partition|two|abort)": TRANSACTIONS,
-    r"log\.message\.timestamp\.after": (Sees.FUTURE_TIMESTAMPS,),
-    r"log\.message\.timestamp\.(?!after)|message\.max\.bytes": (*RECORDS, Sees.FUTURE_TIMESTAMPS),
-    r"compression\.type|log\.cleanup\.policy": (*RECORDS, "Fetch", "DescribeProducers", TEST),
-    r"num\.partitions|default\.replication": (Sees.TOPIC_DEFAULTS,),
-    r"offsets\.topic\.num": (Sees.OFFSETS_TOPIC,),
-    r"log\.(?!retention\.check)|message\.max|min\.in|unclean": (Sees.CONFIGS,),
-}
-SEE_FEATURES: dict[str, Subjects] = {
-    "metadata.version": (),
-    "transaction.version": TRANSACTIONS,
-    "group.version": CONSUMER_GROUPS,
-    "share.version": (Sees.SHARE_GROUPS,),
-    "streams.version": STREAMS_GROUPS,
-    "eligible.leader.replicas.version": (
-        *(Sees.MIN_ISR, "DescribeConfigs", "AlterConfigs", "IncrementalAlterConfigs"),
-    ),
-    "kraft.version": ("DescribeQuorum", "AddRaftVoter", "RemoveRaftVoter", "UpdateRaftVoter"),
-}
+QUORUM = ("DescribeQuorum", "AddRaftVoter", "RemoveRaftVoter", "UpdateRaftVoter")
+ACLS = ("CreateAcls", "DescribeAcls", "DeleteAcls")
 
 
 @dataclass(frozen=True)
@@ -100,8 +72,8 @@ class Doubts:
         self._novelties = plan.target and Novelties(find_release(plan.release), plan.target)
         if plan.target is None:
             return
-        touched = _touched_settings(plan.target, recording)
-        self._doubts = [*_of_the_cluster(plan, plan.target, recording), *_of_settings(touched)]
+        touched = changed_settings(plan.target, recording)
+        self._doubts = list(_of_the_cluster(plan, plan.target, recording))
         release = find_release(plan.release)
         self._touched = set(touched) | {
             name
@@ -115,12 +87,12 @@ class Doubts:
         return _first_reason([one for one in self._doubts if one.prevents], subjects)
 
     def reconsidered(self, check: Check, marks: Collection[Mark] = ()) -> Check:
-        """Return the check without the differences that the broker's age or settings explain."""
+        """Return the check without the differences that the broker's age or cluster explain."""
         if self._novelties:
             check = without_predated(check, self._novelties.explaining)
         kept, reason = [], ""
         for one in check.differences:
-            subjects: Subjects = [*marks, *one.marks, TEST if "/test_" in check.id else one.api]
+            subjects: Subjects = [*marks, *one.marks, "" if "/test_" in check.id else one.api]
             found = _first_reason(self._doubts, subjects)
             if self.has_acls and (denials := errors_met(one) & DENIALS):
                 found = found or f"the login lacks rights: {min(denials)}"
@@ -150,7 +122,7 @@ class Doubts:
 
     @property
     def has_acls(self) -> bool:
-        return self._is_refused or bool(login.chosen()) or "authorizer.class.name" in self._touched
+        return self._is_refused or bool(login.chosen()) or AUTHORIZER in self._touched
 
     def without_settings(self, observed: Observations) -> Observations:
         """Return a transcript without the other brokers, and the configs that someone has set."""
@@ -195,32 +167,6 @@ def _first_reason(doubts: list[Doubt], subjects: Subjects) -> str:
     return next((d.reason for d in doubts if any(one in subjects for one in d.subjects)), "")
 
 
-def _touched_settings(target: Target, recording: Recording) -> dict[str, bool]:
-    """Return the keys that someone has set differently, and whether each value differs too."""
-    theirs: Any = _recorded(recording, "all_keys.of_a_broker", "broker") or {}
-    touched = {}
-    for name, (value, source) in target.settings.items():
-        their_value, their_source, *_ = theirs.get(name, (None, DEFAULT_SOURCE))
-        if isinstance(their_value, bool):  # the recording has no value, since it is the node's own
-            continue
-        is_set = source != DEFAULT_SOURCE or their_source != DEFAULT_SOURCE
-        if is_set and (value, source) != (their_value, their_source):
-            touched[name] = value != their_value
-    return touched
-
-
-def _recorded(recording: Recording, scenario: str, step: str) -> Any:
-    observed = recording.scenarios.get(scenario)
-    return observed and next((e.answer for e in observed.transcript if e.step == step), None)
-
-
-def _of_settings(touched: dict[str, bool]) -> Iterator[Doubt]:
-    for keys, subjects in SEE_SETTINGS.items():
-        for name, differs in touched.items():
-            if re.match(keys, name) and (differs or Sees.CONFIGS in subjects):
-                yield Doubt(f"assumes the default of {name}", subjects)
-
-
 def _of_the_cluster(plan: RunPlan, target: Target, recording: Recording) -> Iterator[Doubt]:
     def value(name: str) -> str | None:
         return target.settings.get(name, (None,))[0]
@@ -245,18 +191,12 @@ def _of_the_cluster(plan: RunPlan, target: Target, recording: Recording) -> Iter
         yield Doubt("needs a broker with node id 1", [Sees.NODE_ID])
     if login.chosen() is not None:
         yield Doubt("assumes a connection without a login", LOGIN)
-    for name, level in _recorded_levels(recording).items():
-        if target.features and target.features.get(name, 0) != level and name in SEE_FEATURES:
-            # A broker that predates a feature is judged by the versions that it has.
-            subjects = SEE_FEATURES[name] if name in target.features else ()
-            yield Doubt(f"assumes {name} at level {level}", [*FEATURES, *subjects])
-
-
-def _recorded_levels(recording: Recording) -> dict[str, int]:
-    observed = recording.scenarios.get("api_versions.versions")
-    for entry in observed.transcript if observed else ():
-        answer: Any = entry.answer
-        if isinstance(answer, dict) and answer.get("finalized_features"):
-            levels = {one["name"]: one["max_version_level"] for one in answer["finalized_features"]}
-            return dict.fromkeys(SEE_FEATURES, 0) | levels
-    return {}
+    if value(AUTHORIZER):  # with a login, the scenarios `acls` compare these APIs
+        yield Doubt("assumes a broker without an authorizer", ACLS)
+    theirs, changed = recorded_levels(recording), changed_levels(target, recording)
+    if KRAFT_VERSION in changed:
+        yield Doubt(f"assumes {KRAFT_VERSION} at level {theirs.get(KRAFT_VERSION, 0)}", QUORUM)
+    for name in (*changed, *(name for name in theirs if name not in target.features)):
+        # A broker without any features does not tell its levels.
+        if target.features and name in (METADATA_VERSION, *NEWEST.features):
+            yield Doubt(f"assumes {name} at level {theirs.get(name, 0)}", FEATURES)

@@ -24,6 +24,7 @@ from kbroker.compat.reports.baseline import BaselineError, read_baseline
 from kbroker.compat.reports.results import Obstacle, Run
 
 from .crashes import StartedRun
+from .experiment import excuse_by_experiment
 from .plan import RunPlan
 from .progress import progress
 from .redacting import redact
@@ -164,5 +165,10 @@ def _check(rounds: Rounds, plan: RunPlan, start_command: str | None, reports: li
         run.ended = str(error)
     if broker:
         broker.output.add_to(run, reports[0].with_suffix(".broker.log") if reports else None)
+    _log_in_with(None)  # the local kbroker needs no login, and must not get this one
+    try:
+        excuse_by_experiment(rounds, plan)
+    except RunEnded as error:
+        run.ended = run.ended or str(error)
     if slow := sum(check.obstacle is Obstacle.TOO_SLOW for check in run.checks):
         run.notes.append(f"Checks that were too slow to judge: {slow}. A lower --at-once may help.")

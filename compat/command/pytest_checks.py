@@ -158,6 +158,7 @@ class Observer:
             step="",
             fields=(compared,) if compared else (),
             mismatches=self._mismatches if compared else (),
+            wrong_values=tuple(_text(actual) for _, actual in pairs),
             failure="\n".join([text, "", *calls]),
             place=f"{failure.typename} {place}",
             codes=codes,

@@ -63,7 +63,7 @@ class Rounds:
 
         If the broker has failed, the returned watch says how.
         """
-        plan.target = target = self._reach(plan)
+        plan.target = target = self.reach(plan)
         self.run.served = target.served
         self.foreign_names |= target.foreign_names
         connector = target.connector(plan.seed, plan.request_timeout_s, is_disposable=False)
@@ -99,7 +99,7 @@ class Rounds:
             plan.refuse_unknown(worker.checks)
         return worker, watch
 
-    def _reach(self, plan: RunPlan) -> Target:
+    def reach(self, plan: RunPlan) -> Target:
         """Survey the first broker that responds. Raises RunEnded if none does."""
         failures = []
         for host, port in self.addresses:

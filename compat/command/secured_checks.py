@@ -98,7 +98,7 @@ def only_of_rights(check: Check, target: Target) -> Check:
         return check
     if not kept and len(not_compared) < check.steps:
         return replace(check, outcome=Outcome.EQUAL)
-    return replace(check, outcome=Outcome.NOT_JUDGED, reason="it differs, but not in its refusals")
+    return check.excused("it differs, but not in its refusals")
 
 
 def _fields_of_rights(difference: Difference, target: Target) -> tuple[Field, ...]:

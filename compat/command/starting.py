@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 import signal
@@ -20,7 +21,7 @@ from .output import Output, both_ends
 from .watching import describe_failure, probe
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
     from pathlib import Path
 
     from kbroker.compat.brokers import Address
@@ -35,13 +36,19 @@ TRACE = re.compile(r"^(panic:|fatal error:|thread '.*panicked|Exception in threa
 class StartedBroker:
     """A command with {host}, {port} and {data} filled in. `folder` holds its data."""
 
-    def __init__(self, command: str, address: Address, folder: Path) -> None:
+    def __init__(
+        self,
+        command: str,
+        address: Address,
+        folder: Path,
+        environment: Mapping[str, str] = os.environ,
+    ) -> None:
         self.address, login = address, address.connector.login
         self._data = folder / "data"
         self.output = Output(login.secrets if login else ())
         for name, value in (("host", address.host), ("port", address.port), ("data", self._data)):
             command = command.replace(f"{{{name}}}", shlex.quote(str(value)))
-        self._command = command
+        self._command, self._environment = command, environment
         self._is_stopped, self._output_start = True, 0.0
 
     def start(self, waiting_for: Callable[[str], None]) -> None:
@@ -129,7 +136,7 @@ class StartedBroker:
         self._data.mkdir(exist_ok=True)
         self.forget_output()
         with self.output.pipe() as output:
-            self._session = ShellSession(self._command, output)
+            self._session = ShellSession(self._command, self._environment, output)
         self._is_stopped = False
 
     def _end(

@@ -51,7 +51,7 @@ class Worker:
             self._process = subprocess.Popen(
                 module_command("command.worker", str(plan.folder)),
                 cwd=IMPORT_ROOT,
-                env=_environment(),
+                env=child_environment(),
                 stdin=subprocess.PIPE,
                 stdout=log,
                 stderr=log,
@@ -174,7 +174,7 @@ def _is_stalled(one: Difference) -> bool:
     return one.is_preparation and one.is_unanswered and is_silent
 
 
-def _environment() -> dict[str, str]:
+def child_environment() -> dict[str, str]:
     """Return the user's environment, without what would change how the tests run."""
     ignored = ("PYTEST_", "PYTHONOPTIMIZE", "PYTHONWARNINGS", "PYTHONSAFEPATH", "PYTHONDEVMODE")
     kept = {name: value for name, value in os.environ.items() if not name.startswith(ignored)}

@@ -87,6 +87,7 @@ class Difference:
     failure: str = ""
     place: str = ""
     mismatches: tuple[str, ...] = ()
+    wrong_values: tuple[str, ...] = ()  # the parts of a test's result that it did not expect
     sources: tuple[str, ...] = ()  # the fields of a test's last response that have its wrong value
     codes: tuple[str, ...] = ()  # the error code that a test expected, and the one that it got
     raised: str = ""  # the class of a test's exception

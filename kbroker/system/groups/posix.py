@@ -160,11 +160,11 @@ async def open_group(
 class ShellSession:
     """A shell command and its descendants, even daemons, for a caller that does not use Trio."""
 
-    def __init__(self, command: str, output: IO[bytes]) -> None:
+    def __init__(self, command: str, environment: Mapping[str, str], output: IO[bytes]) -> None:
         mark = secrets.token_hex(8)
         self.leader = subprocess.Popen(
             [SHELL, "-c", command],
-            env={**os.environ, descendants.MARK_VARIABLE: mark},
+            env={**environment, descendants.MARK_VARIABLE: mark},
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,

@@ -3,7 +3,8 @@
 from dataclasses import replace
 from importlib import import_module
 
-from kbroker.compat.command.assumptions import SEE_FEATURES, Doubts
+from kbroker.common.releases.release import NEWEST
+from kbroker.compat.command.assumptions import Doubts
 from kbroker.compat.command.plan import RunPlan
 from kbroker.compat.command.target import DEFAULT_SOURCE, Target
 from kbroker.compat.differential.peer import Entry
@@ -13,7 +14,7 @@ from kbroker.compat.differential.scenarios import all_scenarios
 from kbroker.compat.reports.results import Check, Outcome
 
 STATIC_SOURCE = 4
-LEVELS = dict.fromkeys(SEE_FEATURES, 1)
+LEVELS = dict.fromkeys(("metadata.version", *NEWEST.features), 1)
 
 
 def doubts(settings=(), *, release="4.4", is_disposable=False, **fields):

@@ -1,4 +1,4 @@
-"""A broker's settings excuse the differences that they can explain, and no others."""
+"""A broker's cluster and the login excuse the differences that they can explain, and no others."""
 
 import pytest
 
@@ -10,7 +10,6 @@ from kbroker.compat.differential.peer import Entry
 from kbroker.compat.differential.scenario_runner import Observations
 from kbroker.compat.marks import Needs, Sees
 from kbroker.compat.reports.results import Difference, Field, Outcome
-from kbroker.local.settings import DEFAULTS
 
 from .doubting import LEVELS, differing, doubts, marks_of
 
@@ -94,55 +93,22 @@ def test_another_node_id_excuses_only_the_descriptions_of_a_broker():
     assert exemption(found, name, OFFSET) == exemption(doubts(), name, OFFSET, marks=marks) == ""
 
 
-@pytest.mark.parametrize(
-    ("setting", "name"),
-    [
-        ("authorizer.class.name", STEP("DescribeAcls")),
-        ("broker.rack", "behaviour.cluster/test_describe_cluster_returns"),
-        ("group.consumer.assignors", STEP("ConsumerGroupHeartbeat")),
-        ("group.coordinator.threads", "consumer_groups.offsets/OffsetFetch/v9"),
-        ("group.streams.max.size", STEP("StreamsGroupHeartbeat")),
-        ("group.streams.max.size", "streams_groups.offsets/OffsetFetch/v9"),
-        ("group.share.max.size", "share_groups.members/ShareFetch/v1"),
-        ("group.min.session.timeout.ms", STEP("JoinGroup")),
-        ("group.max.size", "groups.sessions/Heartbeat/v4"),
-        ("group.max.size", "behaviour.gone_members/test_a_leave_group_queued"),
-        ("offset.metadata.max.bytes", STEP("OffsetCommit")),
-        ("offset.metadata.max.bytes", "behaviour.offset_commits/test_metadata_that_is_too_long"),
-        ("transaction.max.timeout.ms", STEP("InitProducerId")),
-        ("transaction.partition.verification.enable", "transactions.records/Produce/v9"),
-        ("transaction.two.phase.commit.enable", STEP("EndTxn")),
-        ("transaction.abort.timed", "behaviour.timeouts_and_fencing/test_a_timed_out"),
-        ("message.max.bytes", STEP("Produce")),
-        ("log.message.timestamp.type", "produce.limits/Fetch/v12"),
-        ("log.message.timestamp.after.max.ms", "behaviour.produce_limits/test_a_timestamp_too_far"),
-        ("compression.type", FETCH),
-        ("log.cleanup.policy", "behaviour.topics/test_a_recreated_topic"),
-        ("num.partitions", "behaviour.topics/test_partitions_and_replication_factor_of_minus_one"),
-        ("default.replication.factor", "metadata.auto_created/Metadata/v12"),
-        ("log.retention.hours", "behaviour.configs/test_validate_only"),
-        ("unclean.leader.election.enable", "clients.admin_librdkafka/test_alters_configs"),
-    ],
-)
-def test_a_changed_setting_excuses_only_the_checks_that_see_it(setting, name):
-    found = doubts({setting: "2"})
-    assert exemption(found, name, OFFSET) == f"assumes the default of {setting}"
-    assert found.against(marks_of(name)) == ""
+def test_an_authorizer_excuses_only_the_apis_of_acls():
+    found = doubts({"authorizer.class.name": "a"})
+    assert exemption(found, STEP("DescribeAcls"), OFFSET).endswith("without an authorizer")
     assert exemption(found, STEP("ListGroups"), OFFSET) == ""
-    assert exemption(doubts(), name, OFFSET) == ""
+    assert exemption(doubts(), STEP("DescribeAcls"), OFFSET) == ""
 
 
 @pytest.mark.parametrize(
     ("broker", "name"),
     [
-        ({"settings": {"num.partitions": "2"}}, "behaviour.topics/test_validate_only"),
-        ({"settings": {"num.partitions": "2"}}, "topics.created/CreateTopics/v4"),
-        ({"settings": {"num.partitions": "2"}}, "fetch.wrong_topics/Fetch/v12"),
-        ({"settings": {"message.max.bytes": "2"}}, TEST),  # its last request is a Produce
         ({"nodes": TWO_NODES}, "behaviour.topics/test_validate_only"),
         ({"nodes": TWO_NODES}, "behaviour.topics/test_every_metadata_version"),
         ({"nodes": TWO_NODES}, "clients.admin_aiokafka/test_aiokafka_describes_the_cluster"),
         ({"nodes": TWO_NODES}, "topics.more_partitions/CreatePartitions/v3"),
+        ({"settings": {"compression.type": "gzip"}}, "produce.bad_batches/Produce/v13"),
+        ({"features": LEVELS | {"transaction.version": 0}}, STEP("EndTxn")),
     ],
 )
 def test_the_name_of_a_check_excuses_nothing(broker, name):
@@ -150,31 +116,10 @@ def test_the_name_of_a_check_excuses_nothing(broker, name):
 
 
 @pytest.mark.parametrize(
-    "name",
-    [
-        "fetch.offsets/Fetch/v12",
-        "produce.bad_batches/Produce/v13",
-        "group_offsets.committed/OffsetFetch/v9",
-    ],
-)
-def test_the_defaults_of_kbroker_run_excuse_no_ordinary_produce_fetch_or_offset(name):
-    assert exemption(doubts(DEFAULTS), name, OFFSET) == ""
-
-
-def test_a_setting_that_repeats_the_default_excuses_no_behaviour():
-    name = "metadata.auto_created/Metadata/v12"
-    assert exemption(doubts({"num.partitions": "1"}), name, OFFSET) == ""
-
-
-@pytest.mark.parametrize(
     ("feature", "name"),
     [
         ("metadata.version", STEP("ApiVersions")),
-        ("transaction.version", STEP("EndTxn")),
-        ("group.version", STEP("ConsumerGroupDescribe")),
-        ("share.version", "share_groups.members/ShareFetch/v1"),
-        ("streams.version", STEP("StreamsGroupDescribe")),
-        ("eligible.leader.replicas.version", STEP("DescribeConfigs")),
+        ("transaction.version", STEP("ApiVersions")),
         ("kraft.version", STEP("DescribeQuorum")),
     ],
 )
@@ -251,12 +196,6 @@ def test_a_failed_test_with_large_records_is_judged_without_a_search_through_the
     response = {"error_code": "NONE", "records": [{"value": "ab" * 2**20}]}
     check = differing(FETCH, Difference(step="", failure="no", actual=response))
     assert doubts(refuses_us=True).reconsidered(check) == check
-
-
-def test_a_setting_that_repeats_the_default_excuses_its_description():
-    found = doubts({"log.retention.check.interval.ms": "1", "min.insync.replicas": None})
-    name = "clients.admin_librdkafka/test_alters_configs"
-    assert exemption(found, name, OFFSET).endswith("min.insync.replicas")
 
 
 def test_the_other_brokers_are_left_out_of_a_clusters_responses():

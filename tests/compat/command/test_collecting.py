@@ -13,7 +13,7 @@ from kbroker.compat.raw import Connector
 from kbroker.compat.reports.results import Difference, Field
 from kbroker.wire.api_keys import ApiKey
 
-from .doubting import LEVELS, differing, doubts
+from .doubting import differing, doubts
 
 BEHAVIOUR, CLIENT = "compat/behaviour/test_fetch.py::test_a", "compat/clients/test_b.py::test_a"
 
@@ -120,23 +120,14 @@ def test_client_tests_do_not_start_with_a_login_that_clients_cannot_use(session,
 
 
 def test_the_brokers_settings_keep_a_test_from_starting_or_excuse_it(session):
-    session.doubts = doubts({"delete.topic.enable": "false", "broker.rack": "a"})
+    session.doubts = doubts({"delete.topic.enable": "false"}, node_id=7)
     throttled = Item(BEHAVIOUR, fields=(Field("throttle_time_ms", 0, 1),))
-    marked = [Item(BEHAVIOUR, pytest.mark.marked(one)) for one in (Needs.DELETION, Sees.RACK)]
+    marked = [Item(BEHAVIOUR, pytest.mark.marked(one)) for one in (Needs.DELETION, Sees.NODE_ID)]
     assert session.run(*marked, throttled) == [
         ("not judged", "needs delete.topic.enable=true"),
-        ("not judged", "assumes the default of broker.rack"),
+        ("not judged", "needs a broker with node id 1"),
         ("not judged", "a quota throttles the run"),
     ]
-
-
-def test_a_feature_that_is_off_excuses_a_difference_and_one_that_the_broker_predates_does_not():
-    levels = {name: level for name, level in LEVELS.items() if name != "share.version"}
-    check = differing("behaviour.share_groups/test_a", Difference(step=""))
-    marks = [Sees.SHARE_GROUPS]
-    assert doubts(features=levels).reconsidered(check, marks).outcome == "different"
-    found = doubts(features=levels | {"share.version": 0}).reconsidered(check, marks)
-    assert (found.outcome, found.reason) == ("not judged", "assumes share.version at level 1")
 
 
 def test_a_refusal_of_the_guard_excuses_only_the_test_that_met_it(session):

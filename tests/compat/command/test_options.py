@@ -14,6 +14,7 @@ import pytest
 from kbroker.common.releases.release import find_release
 from kbroker.compat import apache
 from kbroker.compat.brokers import Address
+from kbroker.compat.command.excuses import EXCUSED
 from kbroker.compat.command.main import _repeating
 from kbroker.compat.command.plan import RunPlan
 from kbroker.compat.command.redacting import redact
@@ -251,10 +252,7 @@ def test_a_broker_is_not_blamed_for_its_settings(new_broker, tmp_path):
         "not judged",
         "needs auto.create.topics.enable=true",
     )
-    assert outcomes["consumer_groups.settings/ConsumerGroupHeartbeat/v1"] == (
-        "not judged",
-        "assumes the default of group.consumer.heartbeat.interval.ms",
-    )
+    assert outcomes["consumer_groups.settings/ConsumerGroupHeartbeat/v1"] == ("not judged", EXCUSED)
     assert (ended.different, names_on(broker)) == ([], set())
 
 

@@ -24,6 +24,7 @@ from kbroker.compat.kit import group_requests
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to, until
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
+from tests.compat.ordinary_settings import ORDINARY
 from tests.interop.quorum.nodes import nodes, started
 from tests.kit.unguarded import connect_unguarded
 
@@ -85,16 +86,18 @@ def test_an_older_release_is_blamed_only_for_its_known_bugs(start, tmp_path, ver
     assert_not_blamed(compat(tmp_path, broker.bootstrap), known_bugs)
 
 
-@pytest.mark.parametrize(
-    ("key", "value"), [("auto.create.topics.enable", "false"), ("num.partitions", "3")]
-)
-def test_an_ordinary_setting_is_not_blamed(start, tmp_path, key, value):
-    broker = start(ApacheKafka(tmp_path / "kafka", SETTINGS | {key: value}))
-    assert_not_blamed(compat(tmp_path, broker.bootstrap))
+@pytest.mark.parametrize("name", ORDINARY)
+def test_ordinary_settings_are_not_blamed(start, tmp_path, name):
+    ordinary = ORDINARY[name]
+    broker = start(ApacheKafka(tmp_path / "kafka", SETTINGS | ordinary.settings))
+    ordinary.set_levels(broker)
+    ended = compat(tmp_path, broker.bootstrap, "--area", ordinary.areas)
+    assert (ended.status, ended.report["left_behind"]) == (0, []), ended.out
 
 
 def test_a_cluster_of_three_nodes_is_not_blamed(tmp_path):
     settings = {"offsets.topic.replication.factor": "3", "log.retention.check.interval.ms": "2000"}
+    settings |= {"default.replication.factor": "3", "min.insync.replicas": "2"}
     cluster = nodes(tmp_path, ours=frozenset(), settings=settings)
     with started(cluster):
         for node in cluster:

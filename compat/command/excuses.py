@@ -1,0 +1,75 @@
+"""Takes the differences that kbroker shows too, with the broker's settings, out of a check."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from functools import cache
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from kbroker.compat.reports.baseline import keyed_fields, read_baseline
+from kbroker.compat.reports.circumstances import errors_met
+from kbroker.compat.reports.results import BROKER_FAILS
+
+if TYPE_CHECKING:
+    from kbroker.compat.reports.baseline import Baseline
+    from kbroker.compat.reports.results import Check, Difference
+
+EXCUSED = "with the broker's settings, kbroker differs in the same way"
+# What two runs cannot have in common: names, readings of a clock, and addresses of objects.
+OF_ONE_RUN = re.compile(r"-[0-9a-f]+r-[0-9a-f]+n\d+|NOW[+-]\d+|\b\d{13}\b|\bat 0x[0-9a-f]+")
+
+
+def may_be_excused(check: Check) -> bool:
+    """Return whether a check has a difference that a setting could cause."""
+    return any(_open_parts(check.id, one) for one in check.differences)
+
+
+def without_shared(check: Check, on_kbroker: Check) -> Check:
+    """Return a check without the failures and fields that have the same value on kbroker."""
+    shared = {key for one in on_kbroker.differences for key in _open_parts(check.id, one).values()}
+    kept, steps = [], []
+    for one in check.differences:
+        excused = [path for path, key in _open_parts(check.id, one).items() if key in shared]
+        fields = tuple(field for field in one.fields if field.path not in excused)
+        if not excused:
+            kept.append(one)
+        elif fields and not one.failure:
+            kept.append(replace(one, fields=fields))
+        else:
+            steps.append(one.step)
+    check = replace(check, differences=kept, not_compared=check.not_compared + steps)
+    return check.excused(EXCUSED) if steps and all(one.is_preparation for one in kept) else check
+
+
+def _open_parts(check_id: str, difference: Difference) -> dict[str, tuple[object, ...]]:
+    """Return what must be equal on kbroker, for a failure or for each path of a step.
+
+    No setting excuses a crash, or a field in which kbroker differs from Kafka with any settings.
+    """
+    if difference.place == BROKER_FAILS:
+        return {}
+    if difference.failure:
+        return {"": _outcome_of_failure(difference)}
+    return {
+        field.path: (difference.step, field.path, _timeless(field.actual))
+        for key, field in keyed_fields(check_id, difference)
+        if field and not _kbrokers_own().accepting(*key)
+    }
+
+
+def _outcome_of_failure(difference: Difference) -> tuple[object, ...]:
+    """Return where a test or preparation failed, and the value or the error that it got."""
+    got = difference.fields[0].actual if difference.fields else difference.failure.splitlines()[0]
+    values = _timeless(difference.wrong_values or got)
+    return difference.place, difference.function, values, *sorted(errors_met(difference))
+
+
+@cache
+def _kbrokers_own() -> Baseline:
+    return read_baseline(Path(__file__).parents[1] / "kbroker-baseline.toml")
+
+
+def _timeless(value: object) -> str:
+    return OF_ONE_RUN.sub("*", repr(value))
