@@ -68,11 +68,8 @@ class Needs(Mark):
 class Sees(Mark):
     """What shows in a check's results. `command/assumptions.py` says when each is an excuse."""
 
-    OTHER_BROKERS, NODE_ID, RACK, LOGIN, OPERATIONS = auto(), auto(), auto(), auto(), auto()
-    FEATURES, CONFIGS, TOPIC_DEFAULTS, OFFSETS_TOPIC = auto(), auto(), auto(), auto()
-    RECORD_RULES, FUTURE_TIMESTAMPS, TRANSACTIONS, SHARE_TOPIC = auto(), auto(), auto(), auto()
-    GROUP_LIMITS, COMMIT_METADATA, MIN_ISR = auto(), auto(), auto()
-    CONSUMER_GROUPS, SHARE_GROUPS, STREAMS_GROUPS = auto(), auto(), auto()
+    OTHER_BROKERS, NODE_ID, LOGIN, OPERATIONS = auto(), auto(), auto(), auto()
+    FEATURES, SHARE_TOPIC, CONSUMER_GROUPS = auto(), auto(), auto()
 
 
 class Access(Mark):

@@ -17,7 +17,7 @@ from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 if TYPE_CHECKING:
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(29)]
+pytestmark = pytest.mark.item(29)
 
 # create, alter, describe, cluster action, describe and alter configs, idempotent write...
 ALL_CLUSTER_OPERATIONS = 0x1FA0
@@ -26,7 +26,6 @@ NOT_ASKED = -(2**31)
 
 @pytest.mark.parametrize("version", versions(DescribeClusterRequest))
 @pytest.mark.shows("Metadata.cluster_id")
-@pytest.mark.marked(Sees.RACK)
 def test_describe_cluster_returns_the_same_cluster_id_and_broker_as_metadata(
     raw: RawClient, version: int
 ) -> None:

@@ -37,7 +37,6 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.behaviour.transactions import TransactionalProducer, ends
 from kbroker.compat.kit.waiting import attempts, comes_to
-from kbroker.compat.marks import Sees
 from kbroker.storage.record.compression import Codec
 
 if TYPE_CHECKING:
@@ -140,7 +139,6 @@ def test_compaction_keeps_the_expected_records(
 
 
 @pytest.mark.parametrize("case", ["last", "gzip"])
-@pytest.mark.marked(Sees.RECORD_RULES)
 def test_compaction_keeps_the_headers_and_timestamps_of_the_remaining_records(
     cleaning: RawClient, cleaned: Compacted, case: str
 ) -> None:

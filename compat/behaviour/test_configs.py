@@ -12,7 +12,6 @@ from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, d
 from kbroker.compat.differential import config_requests
 from kbroker.compat.differential.config_requests import APPEND, BROKER, DELETE, SET, SUBTRACT, TOPIC
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Sees
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
@@ -29,7 +28,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(26), pytest.mark.marked(Sees.CONFIGS)]
+pytestmark = pytest.mark.item(26)
 
 DYNAMIC_TOPIC, DYNAMIC_DEFAULT_BROKER, DEFAULT = 1, 3, 5
 
@@ -231,7 +230,6 @@ def await_value(raw: RawClient, topic: str, key: str, value: str) -> DescribeCon
 
 
 @pytest.mark.shows("DescribeConfigs.configs")
-@pytest.mark.marked(Sees.TOPIC_DEFAULTS, Sees.OFFSETS_TOPIC)
 def test_a_broker_describes_its_own_configs_and_refuses_other_broker_ids(
     raw: RawClient, topic: str
 ) -> None:

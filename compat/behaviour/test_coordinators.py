@@ -18,7 +18,6 @@ from kbroker.compat.behaviour.release import served_versions
 from kbroker.compat.behaviour.topic_requests import assert_none
 from kbroker.compat.behaviour.transactions import coordinate_transactions, init_producer_id, retried
 from kbroker.compat.kit.producers import TRANSACTION
-from kbroker.compat.marks import Sees
 from kbroker.compat.placing import endpoints
 from kbroker.compat.served import Prefer
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -32,7 +31,6 @@ if TYPE_CHECKING:
 pytestmark = [
     pytest.mark.item(21),
     pytest.mark.usefixtures("transactions"),
-    pytest.mark.marked(Sees.TRANSACTIONS),
 ]
 
 

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(22), pytest.mark.marked(Sees.GROUP_LIMITS)]
+pytestmark = pytest.mark.item(22)
 
 SESSION_MS = 6000  # the least that brokers take, group.min.session.timeout.ms
 ALMOST_S = SESSION_MS / 1000 - 1

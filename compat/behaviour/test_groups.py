@@ -27,7 +27,6 @@ from kbroker.compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.compat.kit import group_requests
 from kbroker.compat.kit.group_requests import assignment, subscription
 from kbroker.compat.kit.waiting import attempts, comes_to, read_until, until
-from kbroker.compat.marks import Sees
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
@@ -46,7 +45,7 @@ if TYPE_CHECKING:
     from kbroker.compat.fixtures import NewBroker
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(22), pytest.mark.marked(Sees.GROUP_LIMITS)]
+pytestmark = pytest.mark.item(22)
 
 
 @pytest.mark.item(23)

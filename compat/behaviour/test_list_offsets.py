@@ -19,7 +19,6 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.marks import Sees
 from kbroker.compat.served import Prefer
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
@@ -31,7 +30,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(13), pytest.mark.marked(Sees.RECORD_RULES)]
+pytestmark = pytest.mark.item(13)
 
 MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING = -3, -4, -5, -6
 

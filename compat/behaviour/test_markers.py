@@ -20,7 +20,6 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.behaviour.transactions import ends
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to, read_until
-from kbroker.compat.marks import Sees
 from kbroker.storage.record.batch import BatchHeader, ControlType, control_type, records, verify_crc
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersRequest,
@@ -34,7 +33,7 @@ if TYPE_CHECKING:
     from kbroker.compat.behaviour.conftest import NewProducer
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(18), pytest.mark.marked(Sees.TRANSACTIONS)]
+pytestmark = pytest.mark.item(18)
 
 
 @pytest.fixture

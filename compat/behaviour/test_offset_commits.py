@@ -19,7 +19,7 @@ from kbroker.compat.behaviour.topic_requests import assert_error, assert_none, m
 from kbroker.compat.kit import group_requests, request_for
 from kbroker.compat.kit.group_requests import assignment
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Needs, Sees
+from kbroker.compat.marks import Needs
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(16)]
+pytestmark = pytest.mark.item(16)
 
 
 @pytest.fixture
@@ -62,7 +62,6 @@ def committed(raw: RawClient, group: str, topic: str) -> dict[int, tuple[int, st
 
 
 @pytest.mark.parametrize("metadata", ["", "plain", "ü☃ \N{GRINNING FACE}", "x" * 4096])
-@pytest.mark.marked(Sees.COMMIT_METADATA)
 def test_offset_fetch_returns_the_committed_metadata_and_leader_epoch(
     raw: RawClient, group: str, topic: str, metadata: str
 ) -> None:
@@ -91,7 +90,6 @@ def test_null_metadata_comes_back_as_empty(raw: RawClient, group: str, topic: st
     assert committed(raw, group, topic)[0] == (1, "", -1)
 
 
-@pytest.mark.marked(Sees.COMMIT_METADATA)
 def test_metadata_that_is_too_long_is_refused(raw: RawClient, group: str, topic: str) -> None:
     code = commit(raw, group, topic, 1, metadata="x" * 4097)
     assert_error(code, ErrorCode.OFFSET_METADATA_TOO_LARGE)

@@ -26,7 +26,7 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.marks import Newer, Sees, Unsent
+from kbroker.compat.marks import Newer, Unsent
 from kbroker.compat.raw import ConnectionClosed, RawClient
 from kbroker.storage.record.batch import batch_crc
 from kbroker.storage.record.compression import Codec
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.brokers import Broker
 
-pytestmark = [pytest.mark.item(7), pytest.mark.marked(Sees.RECORD_RULES)]
+pytestmark = pytest.mark.item(7)
 
 HOUR_MS = 3_600_000
 
@@ -167,7 +167,6 @@ def test_zstd_is_refused_before_produce_version_7(raw: RawClient, topic: str) ->
     assert_none(produce(raw, topic, squeezed, version=7).error_code)
 
 
-@pytest.mark.marked(Sees.FUTURE_TIMESTAMPS)
 def test_a_timestamp_too_far_in_the_future_is_refused(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:

@@ -22,7 +22,6 @@ from kbroker.compat.behaviour.topic_requests import (
     whole_batches,
 )
 from kbroker.compat.kit.lz4_streams import lz4_stream
-from kbroker.compat.marks import Sees
 from kbroker.storage.record.batch import NO_TIMESTAMP, verify_crc
 from kbroker.storage.record.builder import append_record, encode_batch
 from kbroker.storage.record.compression import Codec
@@ -32,7 +31,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(7), pytest.mark.marked(Sees.RECORD_RULES)]
+pytestmark = pytest.mark.item(7)
 
 # Together they exceed the 64 KiB of an lz4 block from Java's producer.
 VALUES = [letter * 25_000 for letter in (b"a", b"b", b"c")]

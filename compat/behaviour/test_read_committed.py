@@ -26,7 +26,6 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.behaviour.transactions import ends
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Sees
 from kbroker.storage.record.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
@@ -42,7 +41,6 @@ if TYPE_CHECKING:
 pytestmark = [
     pytest.mark.item(17),
     pytest.mark.shows("Fetch.aborted_transactions", "Fetch.last_stable_offset"),
-    pytest.mark.marked(Sees.TRANSACTIONS),
 ]
 
 MAX_TIMESTAMP = -3
@@ -86,7 +84,6 @@ def committed_values(data: PartitionData) -> list[bytes | None]:
     return values
 
 
-@pytest.mark.marked(Sees.FUTURE_TIMESTAMPS)
 def test_read_committed_returns_nothing_past_the_last_stable_offset(
     raw: RawClient, new_producer: NewProducer, topic: tuple[str, bytes]
 ) -> None:

@@ -30,7 +30,7 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.behaviour.transactions import coordinate_transactions, ends
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import attempts, comes_to
-from kbroker.compat.marks import Needs, Sees
+from kbroker.compat.marks import Needs
 from kbroker.compat.patience import patience
 from kbroker.wire.errors import ErrorCode
 
@@ -166,7 +166,6 @@ def test_the_last_commit_survives_a_restart(raw: RawClient, restarted: Restarted
     assert committed(raw, name) == (7, "at 7")
 
 
-@pytest.mark.marked(Sees.TRANSACTIONS)
 def test_an_open_transaction_stays_hidden_and_can_commit_after_a_restart(
     raw: RawClient, restarted: Restarted
 ) -> None:
@@ -178,7 +177,6 @@ def test_an_open_transaction_stays_hidden_and_can_commit_after_a_restart(
     comes_to(lambda: ends(raw, name), (3, 3))
 
 
-@pytest.mark.marked(Sees.TRANSACTIONS)
 def test_an_aborted_transaction_stays_aborted_after_a_restart(
     raw: RawClient, restarted: Restarted
 ) -> None:

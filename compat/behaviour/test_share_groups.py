@@ -28,7 +28,6 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
 )
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.marks import Sees
 from kbroker.compat.tool_process import run_tool
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
@@ -62,7 +61,6 @@ pytestmark = [
         ShareAcknowledgeRequest,
         DescribeShareGroupOffsetsRequest,
     ),
-    pytest.mark.marked(Sees.SHARE_GROUPS),
 ]
 
 LOCK_MS = 15_000  # the least that group.share.min.record.lock.duration.ms allows by default

@@ -28,7 +28,7 @@ from kbroker.compat.behaviour.transactions import (
 )
 from kbroker.compat.kit.producers import BUMPING_END_VERSION
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Newer, Sees
+from kbroker.compat.marks import Newer
 from kbroker.compat.served import NotServed, Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from kbroker.compat.behaviour.transactions import TransactionalProducer
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(20), pytest.mark.marked(Sees.TRANSACTIONS)]
+pytestmark = pytest.mark.item(20)
 
 MAX_TIMEOUT = "transaction.max.timeout.ms"
 LARGEST = 2**31 - 1

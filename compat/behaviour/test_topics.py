@@ -18,7 +18,7 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Needs, Sees
+from kbroker.compat.marks import Needs
 from kbroker.compat.placing import endpoints
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
@@ -57,7 +57,7 @@ if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(28)]
+pytestmark = pytest.mark.item(28)
 
 ALL_TOPIC_OPERATIONS = 0xDF8  # read, write, create, delete, alter, describe, configs
 
@@ -149,7 +149,6 @@ def test_an_empty_name_and_a_period_are_no_topic_names(raw: RawClient) -> None:
     assert errors == dict.fromkeys(("", "."), (ErrorCode.INVALID_TOPIC_EXCEPTION, True))
 
 
-@pytest.mark.marked(Sees.TOPIC_DEFAULTS)
 def test_partitions_and_replication_factor_of_minus_one_use_the_broker_defaults(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:

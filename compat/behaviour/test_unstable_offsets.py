@@ -12,7 +12,7 @@ from kbroker.compat.behaviour.topic_requests import assert_none, make_topic
 from kbroker.compat.behaviour.transactions import assert_unverified
 from kbroker.compat.kit import group_requests
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Newer, Sees
+from kbroker.compat.marks import Newer
 from kbroker.compat.served import Prefer
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import (
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from kbroker.compat.behaviour.conftest import NewProducer
     from kbroker.compat.raw import RawClient
 
-pytestmark = [pytest.mark.item(19), pytest.mark.marked(Sees.TRANSACTIONS)]
+pytestmark = pytest.mark.item(19)
 
 UNSTABLE = (ErrorCode.UNSTABLE_OFFSET_COMMIT, -1)
 

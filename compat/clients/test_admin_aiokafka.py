@@ -10,7 +10,7 @@ import pytest
 from kbroker.compat import login
 from kbroker.compat.clients.records import Position
 from kbroker.compat.kit.waiting import comes_to_asyncio
-from kbroker.compat.marks import Needs, Sees
+from kbroker.compat.marks import Needs
 from kbroker.compat.placing import endpoints
 
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
     from kbroker.compat.clients.records import StockClient
 
-pytestmark = [pytest.mark.client("aiokafka")]
+pytestmark = pytest.mark.client("aiokafka")
 
 
 def run(broker: Broker, work: Callable[[Any], Awaitable[None]]) -> None:
@@ -69,7 +69,6 @@ def test_aiokafka_creates_describes_and_deletes_topics(
 
 
 @pytest.mark.shows("DescribeConfigs")
-@pytest.mark.marked(Sees.CONFIGS)
 def test_aiokafka_describes_topic_configs(broker: Broker, new_topic: Callable[..., str]) -> None:
     from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 

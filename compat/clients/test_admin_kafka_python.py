@@ -9,7 +9,7 @@ import pytest
 from kbroker.compat import login
 from kbroker.compat.clients.records import Position
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Needs, Newer, Sees
+from kbroker.compat.marks import Needs, Newer
 from kbroker.compat.placing import endpoints
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
     from kbroker.compat.clients.records import StockClient
 
-pytestmark = [pytest.mark.client("kafka-python")]
+pytestmark = pytest.mark.client("kafka-python")
 
 
 @pytest.fixture
@@ -31,7 +31,7 @@ def admin(broker: Broker) -> Iterator[Any]:
 
 
 @pytest.mark.shows("CreateTopics", "DeleteTopics", "Metadata")
-@pytest.mark.marked(Needs.DELETION, Sees.TOPIC_DEFAULTS)
+@pytest.mark.marked(Needs.DELETION)
 def test_kafka_python_creates_describes_and_deletes_topics(
     admin: Any, unique: Callable[[str], str]
 ) -> None:
@@ -89,7 +89,6 @@ def test_kafka_python_adds_partitions_to_a_topic(admin: Any, new_topic: Callable
 
 
 @pytest.mark.shows("IncrementalAlterConfigs", "DescribeConfigs", "DescribeConfigs.value")
-@pytest.mark.marked(Sees.CONFIGS)
 def test_alters_configs_incrementally(admin: Any, new_topic: Callable[..., str]) -> None:
     from kafka.admin import ConfigResource, ConfigResourceType
 
@@ -158,7 +157,6 @@ def test_kafka_python_lists_describes_and_deletes_groups(
 
 
 @pytest.mark.shows("ListOffsets")
-@pytest.mark.marked(Sees.RECORD_RULES)
 def test_kafka_python_lists_earliest_latest_and_max_timestamp_offsets(
     admin: Any,
     broker: Broker,

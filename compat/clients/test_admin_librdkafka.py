@@ -23,7 +23,7 @@ from confluent_kafka.cimpl import NewPartitions, NewTopic
 from kbroker.compat import login
 from kbroker.compat.clients.records import Position, sample_records
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Needs, Sees
+from kbroker.compat.marks import Needs
 from kbroker.compat.placing import endpoints
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
     from kbroker.compat.clients.records import StockClient
 
-pytestmark = [pytest.mark.client("librdkafka")]
+pytestmark = pytest.mark.client("librdkafka")
 TIMEOUT_S = 30
 
 
@@ -94,7 +94,6 @@ def test_librdkafka_adds_partitions_to_a_topic(
 
 
 @pytest.mark.shows("IncrementalAlterConfigs", "DescribeConfigs", "DescribeConfigs.value")
-@pytest.mark.marked(Sees.CONFIGS)
 def test_alters_configs_incrementally(admin: AdminClient, new_topic: Callable[..., str]) -> None:
     topic = new_topic(1, retention_ms="1000")
 
@@ -158,7 +157,6 @@ def test_librdkafka_lists_describes_and_deletes_groups(
 
 
 @pytest.mark.shows("ListOffsets")
-@pytest.mark.marked(Sees.RECORD_RULES)
 def test_librdkafka_lists_offsets_by_special_value_and_by_timestamp(
     admin: AdminClient,
     broker: Broker,

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.clients.records import CODECS, Record, assert_same, now_ms, sample_records
-from kbroker.compat.marks import Sees
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -15,7 +14,7 @@ if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
     from kbroker.compat.clients.records import StockClient
 
-pytestmark = [pytest.mark.shows("Produce", "Fetch"), pytest.mark.marked(Sees.RECORD_RULES)]
+pytestmark = pytest.mark.shows("Produce", "Fetch")
 
 
 PARTITIONS = 3

@@ -31,7 +31,6 @@ if TYPE_CHECKING:
 
 pytestmark = [
     pytest.mark.shows("JoinGroup", "SyncGroup", "Heartbeat", "Fetch"),
-    pytest.mark.marked(Sees.GROUP_LIMITS),
 ]
 
 PARTITIONS = 6

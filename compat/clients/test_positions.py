@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.clients.records import Record, by_partition, now_ms, sample_records
-from kbroker.compat.marks import Needs, Sees
+from kbroker.compat.marks import Needs
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from kbroker.compat.brokers import Broker
     from kbroker.compat.clients.records import StockClient
 
-pytestmark = [pytest.mark.shows("Fetch")]
+pytestmark = pytest.mark.shows("Fetch")
 
 
 @pytest.fixture(scope="module")
@@ -45,7 +45,6 @@ def test_a_client_can_seek_into_the_middle_of_a_batch(
 
 
 @pytest.mark.shows("ListOffsets", "ListOffsets.offset")
-@pytest.mark.marked(Sees.RECORD_RULES)
 def test_a_client_finds_the_first_record_at_or_after_a_timestamp(
     broker: Broker, client: StockClient, stamped: tuple[str, list[Record]]
 ) -> None:

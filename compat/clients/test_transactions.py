@@ -9,7 +9,6 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from kbroker.compat import login
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.compat.marks import Sees
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -21,7 +20,6 @@ pytestmark = [
     pytest.mark.item(17, 19),
     pytest.mark.usefixtures("transactions"),
     pytest.mark.shows("Fetch", "Fetch.aborted_transactions", "Fetch.last_stable_offset"),
-    pytest.mark.marked(Sees.TRANSACTIONS),
 ]
 
 TIMEOUT_S = 60.0

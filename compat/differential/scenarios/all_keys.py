@@ -13,7 +13,6 @@ from kbroker.compat.differential.config_requests import (
 )
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import make_topic
-from kbroker.compat.marks import Sees
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResourceResult,
@@ -48,7 +47,7 @@ OWN_KEYS = (
 )
 
 
-@scenario(DescribeConfigsRequest, marks=[Sees.MIN_ISR])
+@scenario(DescribeConfigsRequest)
 def of_a_broker(peer: Peer) -> None:
     version = peer.last(DescribeConfigsRequest)
     for step, kind, name in (

@@ -280,7 +280,7 @@ def protocols(peer: Peer) -> None:
     describe(peer, "connect", connect)
 
 
-@scenario(JoinGroupRequest, SyncGroupRequest, HeartbeatRequest, marks=[Sees.GROUP_LIMITS])
+@scenario(JoinGroupRequest, SyncGroupRequest, HeartbeatRequest)
 def sessions(peer: Peer) -> None:
     """Let sessions expire, including that of a pending member that never rejoins."""
     group, pending_group = peer.coordinated("sessions"), peer.coordinated("pending")

@@ -67,7 +67,7 @@ def by_name(peer: Peer) -> None:
             peer.probe(f"v{version} cluster operations", request, version)
 
 
-@scenario(MetadataRequest, marks=[Needs.AUTO_CREATION, Needs.ONE_BROKER, Sees.TOPIC_DEFAULTS])
+@scenario(MetadataRequest, marks=[Needs.AUTO_CREATION, Needs.ONE_BROKER])
 def auto_created(peer: Peer) -> None:
     """Request unknown topics with auto-creation. Apache Kafka first reports them as unknown."""
     for version in peer.shared(MetadataRequest):

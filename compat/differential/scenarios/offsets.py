@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import Topic, batch, fill, make_topic
 from kbroker.compat.kit import request_for
-from kbroker.compat.marks import Sees
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from kbroker.wire.messages.list_offsets import (
@@ -19,7 +18,6 @@ from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRe
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Sees.RECORD_RULES]
 HOUR_MS = 3_600_000
 
 

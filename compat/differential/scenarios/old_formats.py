@@ -16,7 +16,6 @@ from kbroker.compat.differential.topic_requests import (
 )
 from kbroker.compat.differential.transactional_producer import Producer, await_transactions
 from kbroker.compat.kit.old_batches import OldRecord, old_message, old_set, wrapped
-from kbroker.compat.marks import Sees
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec, compress
 from kbroker.wire.messages.end_txn import EndTxnRequest
@@ -26,7 +25,6 @@ from kbroker.wire.messages.produce import ProduceRequest
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Sees.FUTURE_TIMESTAMPS]
 OLD_CODECS = (Codec.GZIP, Codec.SNAPPY, Codec.LZ4)
 APPEND_TIME = 8  # in a message's attributes
 

@@ -20,7 +20,7 @@ from kbroker.compat.differential.topic_requests import (
     usable,
 )
 from kbroker.compat.kit import request_for
-from kbroker.compat.marks import Sees, Unsent
+from kbroker.compat.marks import Unsent
 from kbroker.compat.placing import placed
 from kbroker.storage.record.batch import (
     ATTRIBUTES_AT,
@@ -52,8 +52,6 @@ from kbroker.wire.messages.produce import (
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
-
-MARKS = [Sees.RECORD_RULES]
 
 
 def with_field(data: bytes, at: int, form: str, value: int, *, crc: bool = True) -> bytes:
@@ -116,7 +114,6 @@ def versions(peer: Peer) -> None:
         peer.probe(v + "a partition twice", twice, version, connection="odd")
         request = produce_request(topic, one, version=version, transactional_id=peer.name("t"))
         peer.probe(v + "a transactional id", request, version)
-        peer.mark(Sees.TRANSACTIONS)
         ends(peer, v, topic)
     read_back(peer, "all", topic)
 

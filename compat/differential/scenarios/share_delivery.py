@@ -15,14 +15,14 @@ from kbroker.compat.differential.share_members import (
     Stage,
 )
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, batch, fill
-from kbroker.compat.marks import Needs, Sees
+from kbroker.compat.marks import Needs
 from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
 from kbroker.wire.messages.share_fetch import ForgottenTopic, ShareFetchRequest
 
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Needs.ONE_BROKER, Sees.SHARE_GROUPS]
+MARKS = [Needs.ONE_BROKER]
 APIS = (ShareFetchRequest, ShareAcknowledgeRequest)
 RENEWING: dict[str, Any] = {
     "is_renew_ack": True,

@@ -13,7 +13,7 @@ from kbroker.compat.differential.scenarios.group_offsets import fetch
 from kbroker.compat.differential.share_members import Stage
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, make_topic
 from kbroker.compat.kit.group_requests import commit
-from kbroker.compat.marks import Needs, Sees, Unsent
+from kbroker.compat.marks import Needs, Unsent
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.messages import write_share_group_state
 from kbroker.wire.messages.create_partitions import (
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
     from kbroker.wire.schema import Field
 
-MARKS = [Needs.ONE_BROKER, Sees.SHARE_GROUPS]
+MARKS = [Needs.ONE_BROKER]
 
 
 @scenario(ShareGroupHeartbeatRequest)

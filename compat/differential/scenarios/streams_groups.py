@@ -20,7 +20,6 @@ from kbroker.compat.differential.transactional_producer import (
 )
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.group_requests import commit, join, leave
-from kbroker.compat.marks import Sees
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
 from kbroker.wire.messages.streams_group_heartbeat import (
@@ -35,7 +34,6 @@ from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 if TYPE_CHECKING:
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Sees.STREAMS_GROUPS, Sees.TOPIC_DEFAULTS]
 APIS = (StreamsGroupHeartbeatRequest, StreamsGroupDescribeRequest)
 
 

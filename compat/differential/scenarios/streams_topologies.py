@@ -28,7 +28,6 @@ if TYPE_CHECKING:
 
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Sees.STREAMS_GROUPS, Sees.TOPIC_DEFAULTS]
 COMPACTED = [KeyValue(key="cleanup.policy", value="compact")]
 
 

@@ -131,8 +131,8 @@ def created(peer: Peer) -> None:
             dry = create(new(peer.name("counts"), partitions, replication), dry=True)
             probe = partial(probe_new_topic, peer) if partitions == -1 else peer.probe
             probe(f"v{version} {partitions} x {replication}", dry, version)
-            if replication > 1 or replication == -1:
-                peer.mark(Sees.OTHER_BROKERS if replication > 1 else Sees.TOPIC_DEFAULTS)
+            if replication > 1:
+                peer.mark(Sees.OTHER_BROKERS)
         for wrong in NAMES:
             dry = create(new(wrong), dry=True)
             peer.probe(f"v{version} name {wrong[:12]!r} {len(wrong)}", dry, version)

@@ -42,7 +42,6 @@ if TYPE_CHECKING:
 
     from kbroker.compat.differential.peer import Peer
 
-MARKS = [Sees.TRANSACTIONS]
 TRANSACTIONS_SINCE = 3  # of Produce
 ADDS_SINCE = 12  # of Produce
 ADDS_GROUP_SINCE = 5  # of TxnOffsetCommit

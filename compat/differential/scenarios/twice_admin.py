@@ -32,7 +32,7 @@ from kbroker.compat.differential.topic_requests import (
     usable,
 )
 from kbroker.compat.kit import request_for
-from kbroker.compat.marks import Needs, Sees, Unsent
+from kbroker.compat.marks import Needs, Unsent
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -96,7 +96,7 @@ def named(peer: Peer, step: str, *topics: str) -> None:
     peer.probe(step, request, peer.last(MetadataRequest))
 
 
-@scenario(CreateTopicsRequest, MetadataRequest, marks=[Needs.ONE_BROKER, Sees.TOPIC_DEFAULTS])
+@scenario(CreateTopicsRequest, MetadataRequest, marks=[Needs.ONE_BROKER])
 def created(peer: Peer) -> None:
     node = node_id(peer)
     for version in peer.shared(CreateTopicsRequest):
