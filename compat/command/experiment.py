@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from kbroker.common.releases.release import find_release
-from kbroker.common.text import count_text
+from kbroker.common.text import count_text, cut
 from kbroker.compat.brokers import HOST, Address
 from kbroker.compat.differential.config_requests import BROKER, SET, alter
 from kbroker.compat.differential.recording import SETTINGS, read, recorded
@@ -41,10 +41,14 @@ from .supervising import child_environment
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
+    from kbroker.compat.reports.results import Check
+
     from .plan import RunPlan
     from .target import Target
 
 NODES_MAX = 3
+NAMES_CHARACTERS_MAX = 10_000  # of a note
+NOT_TAKEN = "kbroker cannot take these {}, so they excuse nothing"
 DYNAMIC_SOURCE, CLUSTER_SOURCE = 2, 3  # of a config that was set for one running broker, or for all
 # A local cluster would otherwise choose higher values than Kafka's defaults.
 OF_A_CLUSTER = {"default.replication.factor": "1", "min.insync.replicas": "1"}
@@ -53,9 +57,10 @@ INHERITED = re.compile(r"PATH$|LANG$|LC_|PYTHON|(DY)?LD_")
 
 
 def excuse_by_experiment(rounds: Rounds, plan: RunPlan) -> None:
-    """Take out of a run the differences that kbroker shows too. Raises RunEnded at a signal.
+    """Take out of a run the differences that kbroker shows too.
 
-    The same goes for the time limit. If kbroker fails, the differences stay, and a note says so.
+    Raises RunEnded after a signal, or at the time limit. If kbroker fails, the differences stay,
+    and a note says so.
     """
     run, target = rounds.run, plan.target
     differing = {check.id: check for check in run.checks if may_be_excused(check)}
@@ -67,9 +72,7 @@ def excuse_by_experiment(rounds: Rounds, plan: RunPlan) -> None:
     settings, levels = taken_by_kbroker(changed, release), changed_levels(target, recording)
     for name in (METADATA_VERSION, KRAFT_VERSION):  # `assumptions.py` knows what they change
         levels.pop(name, None)
-    _note(
-        run, "kbroker cannot take these settings, so they excuse nothing", changed.keys() - settings
-    )
+    _note(run, NOT_TAKEN.format("settings"), changed.keys() - settings)
     if not (settings or levels):
         return
     trial = _Trial(
@@ -90,24 +93,21 @@ def excuse_by_experiment(rounds: Rounds, plan: RunPlan) -> None:
             raise RunEnded(f"{error}, while kbroker repeated the checks that differ") from error
         run.notes.append(f"The checks that differ could not be repeated on kbroker: {error}")
     finally:
-        repeated = [
-            one for one in trial.run.checks if one.differences or one.outcome is Outcome.EQUAL
-        ]
-        run.update(
-            without_shared(differing[one.id], one) for one in repeated if one.id in differing
-        )
-        tried = (
-            f"kbroker repeated {len(repeated)} of {count_text(len(differing), 'differing check')}"
-        )
-        _note(run, f"{tried} with these settings", {*settings, *levels} - trial.refused)
-        _note(
-            run, "kbroker cannot take these feature levels, so they excuse nothing", trial.refused
-        )
+        repeated = [one for one in trial.run.checks if one.id in differing and _has_run(one)]
+        run.update(without_shared(differing[one.id], one) for one in repeated)
+        share = f"{len(repeated)} of {count_text(len(differing), 'differing check')}"
+        taken = {*settings, *levels} - trial.refused
+        _note(run, f"kbroker repeated {share} with these settings", taken)
+        _note(run, NOT_TAKEN.format("feature levels"), trial.refused)
+
+
+def _has_run(check: Check) -> bool:
+    return bool(check.differences) or check.outcome is Outcome.EQUAL
 
 
 def _note(run: Run, text: str, names: Collection[str]) -> None:
     if names:
-        run.notes.append(f"{text}: {', '.join(sorted(names))}.")
+        run.notes.append(f"{text}: {cut(', '.join(sorted(names)), NAMES_CHARACTERS_MAX)}.")
 
 
 @dataclass(kw_only=True)
