@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Any
 
@@ -9,12 +10,14 @@ from kbroker.compat.compare import path_below
 from kbroker.storage.record.batch import TIMESTAMP_TYPE_MASK
 from kbroker.wire.errors import ErrorCode
 
+from .results import Field
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.compat.tree import Tree
 
-    from .results import Difference, Field
+    from .results import Difference
 
 # The field of a heartbeat that says what the member owns, by the field of the response.
 OWNED = {
@@ -97,23 +100,31 @@ def error_codes(tree: Tree) -> set[str]:
     return {str(value) for name, value in leaves(tree) if name.endswith("error_code")}
 
 
-def codes_of_an_entry(difference: Difference) -> tuple[str, ...]:
-    """Return both error codes of a topic to which the brokers give different ones, or nothing.
+def errors_of_entries(difference: Difference, field: Field) -> list[Field]:
+    """Return the topics of a differing list that get another error code, as fields with both codes.
 
-    Such entries may not be paired, since a topic with an error lacks its id or its name, and some
-    lists are normalised by error code.
+    The comparison may not have paired them, since a topic with an error lacks its id or its name,
+    and some lists are normalised by error code.
     """
-    theirs, ours = map(_codes_by_entry, (difference.expected, difference.actual))
-    differing = (key for key in theirs if key in ours and theirs[key].isdisjoint(ours[key]))
-    return next(((min(theirs[key]), min(ours[key])) for key in differing), ())
+    name = re.split(r"[.[]", field.path)[0]
+    sides = difference.expected, difference.actual
+    theirs, ours = (_by_topic(one.get(name) if isinstance(one, dict) else None) for one in sides)
+    found = {}
+    for key in (key for key in theirs if key in ours):
+        expected, actual = ({one["error_code"] for one in side[key]} for side in (theirs, ours))
+        if expected.isdisjoint(actual):
+            path = f'{name}["{theirs[key][0].get("name") or key}"].error_code'
+            found[path] = Field(path, min(expected), min(actual))
+    return list(found.values())
 
 
-def _codes_by_entry(response: Tree) -> dict[str, set[str]]:
-    found = defaultdict(set)
-    for one in structs(response):
-        for key in (one.get("name"), one.get("topic_id")):
-            if key and key != NO_ID and "error_code" in one:
-                found[key].add(one["error_code"])
+def _by_topic(entries: Tree) -> dict[str, list[dict[str, Any]]]:
+    """Index the entries that have an error code by their names, and also by their ids."""
+    found = defaultdict(list)
+    for one in (one for one in structs(entries) if "error_code" in one):
+        keys = [key for key in (one.get("name"), one.get("topic_id")) if key and key != NO_ID]
+        for key in keys or [""] * (one.get("name") == ""):
+            found[key].append(one)
     return found
 
 

@@ -14,6 +14,7 @@ from kbroker.compat.compare import path_below
 from .areas import AREAS
 from .baseline import NOT_JUDGED, Baseline
 from .findings import findings_of
+from .impact import topic_errors
 from .matrix import matrix_of
 from .results import BROKER_FAILS, WHOLE_RUN, Outcome
 from .stock_clients import APIS
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 
     from .findings import DifferenceGroup
     from .grouping import Symptom
-    from .results import Check, Difference, Run
+    from .results import Check, Field, Run
 
 FORMAT = 1
 EXAMPLES_MAX = 500  # findings after these have none
@@ -97,7 +98,7 @@ def described(
             "count": finding.count,
             "steps": finding.steps,
             "repeat": _repeating(command, finding.check.id) if command else None,
-            "example": _example(finding.check.id, finding.example) if i < EXAMPLES_MAX else None,
+            "example": _example(finding.symptoms[0]) if i < EXAMPLES_MAX else None,
         }
         for i, finding in enumerate(findings)
     ]
@@ -128,13 +129,20 @@ def _symptoms(finding: DifferenceGroup) -> Iterator[dict[str, Any]]:
 def _case(one: Symptom) -> str:
     if one.field is None:
         return cut(f"{one.check.id}: {one.difference.failure.splitlines()[0]}", CHARACTERS_MAX)
+    field, *_ = *_topic_errors(one), one.field
     expected, actual = (
         count_text(len(value), "item") if isinstance(value, list) else cut(json.dumps(value), 80)
-        for value in (one.field.expected, one.field.actual)
+        for value in (field.expected, field.actual)
     )
     said = f" ({cut(one.message, 160)})" if one.message else ""
-    where = f"{one.scenario}, “{one.difference.step}”: {cut(one.field.path, 100)}"
+    where = f"{one.scenario}, “{one.difference.step}”: {cut(field.path, 100)}"
     return f"{where} should be {expected}{said}, and is {actual}"
+
+
+def _topic_errors(one: Symptom) -> list[Field]:
+    """Return the error codes that explain a symptom's field, those of its cause first."""
+    found = topic_errors(one.difference, one.field) if one.field else []
+    return sorted(found, key=lambda field: (field.expected, field.actual) != one.codes)
 
 
 def _counts(checks: Sequence[Check]) -> dict[str, int]:
@@ -142,12 +150,13 @@ def _counts(checks: Sequence[Check]) -> dict[str, int]:
     return {outcome.name.lower(): counts[outcome] for outcome in Outcome}
 
 
-def _example(check_id: str, difference: Difference) -> dict[str, Any]:
+def _example(symptom: Symptom) -> dict[str, Any]:
+    difference = symptom.difference
     fields = difference.fields[:FIELDS_MAX]
     paths = [one.path for one in fields]
     limit = TEXT_CHARACTERS_MAX if difference.failure else CHARACTERS_MAX
     return {
-        "check": check_id,
+        "check": symptom.check.id,
         "step": difference.step,
         "api": difference.api or None,
         "version": difference.version if difference.api else None,
@@ -161,15 +170,17 @@ def _example(check_id: str, difference: Difference) -> dict[str, Any]:
         "request": _shortened(difference.request),
         "expected": _shortened(difference.expected, paths),
         "actual": _shortened(difference.actual, paths),
-        "fields": [
-            {
-                "path": cut(one.path, CHARACTERS_MAX),
-                "expected": _shortened(one.expected, characters_max=limit),
-                "actual": _shortened(one.actual, characters_max=limit),
-            }
-            for one in fields
-        ],
+        "fields": [_field(one, limit) for one in fields],
+        "topic_errors": [_field(one, limit) for one in _topic_errors(symptom)[:FIELDS_MAX]],
         "more_fields": len(difference.fields) - len(fields),
+    }
+
+
+def _field(field: Field, characters_max: int) -> dict[str, Tree]:
+    return {
+        "path": cut(field.path, CHARACTERS_MAX),
+        "expected": _shortened(field.expected, characters_max=characters_max),
+        "actual": _shortened(field.actual, characters_max=characters_max),
     }
 
 

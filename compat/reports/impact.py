@@ -31,8 +31,8 @@ from .circumstances import (
     DENIALS,
     REPEATS,
     REVOKES,
-    codes_of_an_entry,
     error_codes,
+    errors_of_entries,
     has_failed_as_a_whole,
     is_unread_timestamp,
     leaves,
@@ -173,10 +173,9 @@ def _causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | 
 
 def _of_step(check_id: str, difference: Difference, field: Field) -> Cause:
     api, scenario = difference.api, check_id.partition("/")[0]
-    if is_error(api, field):
-        return _of_error(difference, str(field.expected), str(field.actual))
-    if is_of_entries(field) and (codes := codes_of_an_entry(difference)):
-        return _of_error(difference, *codes)
+    if errors := topic_errors(difference, field) or [field] * is_error(api, field):
+        found = (_of_error(difference, str(one.expected), str(one.actual)) for one in errors)
+        return min(found, key=lambda one: one.severity)
     if api == NOTE:
         source = difference.before[-1].api if difference.before else "responses"
         title = f"{scenario}: a value derived from {source} differs"
@@ -211,8 +210,17 @@ def _harmless(difference: Difference) -> str:
 
 def is_error(api: str, field: Field) -> bool:
     """Return whether a field is an error code. Normalisation groups Metadata's topics by theirs."""
-    is_group = api == "Metadata" and re.fullmatch(r"topics\[\d+\]\[0\]", field.path)
-    return bool(is_group) or leaf(api, field.path).endswith("error_code")
+    return _is_of_a_part(api, field) or leaf(api, field.path).endswith("error_code")
+
+
+def topic_errors(difference: Difference, field: Field) -> list[Field]:
+    """Return the topics' error codes, if a field differs only because it lists or groups them."""
+    is_indirect = is_of_entries(field) or _is_of_a_part(difference.api, field)
+    return errors_of_entries(difference, field) if is_indirect else []
+
+
+def _is_of_a_part(api: str, field: Field) -> bool:
+    return api == "Metadata" and bool(re.fullmatch(r"topics\[\d+\]\[0\]", field.path))
 
 
 def is_of_entries(field: Field) -> bool:

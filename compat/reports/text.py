@@ -187,7 +187,7 @@ def step_text(example: Document) -> str:
 def field_rows(example: Document) -> list[tuple[str, Tree, Tree]]:
     """Return the path and both values of each differing field, with words for placeholders."""
     rows = []
-    for one in example["fields"]:
+    for one in example["topic_errors"] or example["fields"]:
         path, values = one["path"], (one["expected"], one["actual"])
         if example["failure"]:  # the values of tests are not normalised
             rows.append((path or "result", *values))

@@ -61,3 +61,19 @@ def test_a_bug_that_stops_a_client_is_one_cause_that_breaks_clients(new_broker, 
     assert ended.status == 1, ended.out + ended.err
     causes = [one for one in ended.report["findings"] if not one["accepted"]]
     assert [(one["severity"], one["title"]) for one in causes] == [(CLIENTS, title)]
+
+
+@pytest.mark.slow
+def test_a_topic_with_another_error_is_explained_by_its_name_and_both_codes(new_broker, tmp_path):
+    def missing_topics_are_found(call):
+        yield
+        replace_error(call.response.topics, "UNKNOWN_TOPIC_OR_PARTITION", "NONE")
+
+    with behind_proxy(new_broker, [("Metadata", missing_topics_are_found)], {}) as bootstrap:
+        ended = compat(tmp_path, bootstrap, *checks("metadata.by_name"))
+    (cause,) = ended.report["findings"]
+    (symptom,) = cause["symptoms"]
+    assert symptom["cases"][0].endswith(
+        'topics["@-missing"].error_code should be "UNKNOWN_TOPIC_OR_PARTITION", and is "NONE"'
+    )
+    assert '-missing"].error_code: expected "UNKNOWN_TOPIC_OR_PARTITION", got "NONE"' in ended.out

@@ -1,6 +1,8 @@
 """The rank of each kind of field, error code, step and test."""
 
 from dataclasses import replace
+from itertools import groupby
+from operator import itemgetter
 
 import pytest
 
@@ -12,8 +14,9 @@ from kbroker.compat.reports.circumstances import error_codes, leaves
 from kbroker.compat.reports.impact import causes
 from kbroker.compat.reports.results import NULL_OR_EMPTY, OTHER_VALUES, Difference, Field
 from kbroker.compat.reports.tables import lookup
+from kbroker.compat.reports.text import field_rows
 
-from .runs import differing
+from .runs import differing, findings
 
 DATA, CLIENTS, DETAIL, WORDING = "risks data", "breaks clients", "detail", "wording"
 
@@ -328,6 +331,48 @@ def test_unknown_topics_before_the_known_ones_are_another_order_and_no_other_err
     parts = [[code, {name: {"name": name, "error_code": code}}] for name, code in codes.items()]
     found = titles("Metadata", {"topics": parts}, {"topics": parts[::-1]})
     assert found == {"Metadata: topics in another order"}
+
+
+def in_parts(*topics):
+    """Return Metadata's normalised form of topics, each given by name, id and error code."""
+    entries = [dict(zip(("name", "topic_id", "error_code"), one, strict=True)) for one in topics]
+    parts = groupby(entries, itemgetter("error_code"))
+    keyed = [[code, {f"{t['name']} {t['topic_id']}": t for t in some}] for code, some in parts]
+    return {"topics": keyed}
+
+
+NO_ID, UNKNOWN, INVALID = "0" * 32, "UNKNOWN_TOPIC_OR_PARTITION", "INVALID_TOPIC_EXCEPTION"
+KNOWN = "a", "id 0", "NONE"
+
+
+@pytest.mark.parametrize(
+    ("expected", "actual", "name"),
+    [
+        ([KNOWN, ("b", NO_ID, UNKNOWN)], [KNOWN, ("b", "id 1", "NONE")], "b"),
+        ([KNOWN, ("b", "id 1", "NONE")], [KNOWN, ("b", "id 1", UNKNOWN)], "b"),
+        ([("b", NO_ID, UNKNOWN), KNOWN], [KNOWN, ("b", NO_ID, INVALID)], "b"),
+        ([KNOWN, ("", NO_ID, INVALID)], [KNOWN, ("", NO_ID, "NONE")], ""),
+        ([KNOWN, (None, "id 1", UNKNOWN)], [KNOWN, ("b", "id 1", "NONE")], "id 1"),
+    ],
+    ids=["fewer parts", "more parts", "parts in another order", "an empty name", "only an id"],
+)
+def test_a_topic_with_another_error_is_named_with_both_codes(expected, actual, name):
+    theirs, ours = (next(t[2] for t in side if t != KNOWN) for side in (expected, actual))
+    (finding,) = findings(differing(in_parts(*expected), in_parts(*actual), api="Metadata"))
+    assert finding["title"] == f"Metadata: {ours} instead of {theirs}"
+    path = f'topics["{name}"].error_code'
+    (case,) = finding["symptoms"][0]["cases"]
+    assert case.endswith(f'{path} should be "{theirs}", and is "{ours}"')
+    assert field_rows(finding["example"]) == [(path, theirs, ours)]
+
+
+def test_a_list_beside_the_topics_is_not_explained_by_a_topics_error():
+    expected, actual = in_parts(KNOWN), in_parts(KNOWN, ("b", NO_ID, UNKNOWN))
+    expected["topics"][0][1]["b"] = {"name": "b", "error_code": "NONE"}
+    assert titles("Metadata", expected | {"brokers": [1]}, actual | {"brokers": []}) == {
+        f"Metadata: {UNKNOWN} instead of NONE",
+        "Metadata: brokers lacks entries",
+    }
 
 
 def test_two_topics_without_an_id_are_not_taken_for_the_same_one():

@@ -32,6 +32,7 @@ def test_the_json_has_the_run_its_checks_and_an_example():
     assert finding["example"] == {
         **{"check": "a.b/Produce/v9", "step": "one", "api": "Produce", "version": 9},
         **{"failure": None, "request": {"acks": -1}, "more_fields": 0, "preparation": []},
+        "topic_errors": [],
         "output": [],
         "expected": {"base_offset": 1, "index": 0},
         "actual": {"base_offset": 2, "index": 0},
