@@ -19,7 +19,7 @@ from kbroker.compat.behaviour.log_dirs import (
 )
 from kbroker.compat.behaviour.topic_requests import make_topic
 from kbroker.compat.brokers import ApacheKafka, BrokerProcess, Kbroker
-from kbroker.compat.kit.waiting import until
+from kbroker.compat.kit.waiting import comes_to
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ def test_moving_a_partition_between_log_directories_keeps_its_offsets_and_leader
             (home,) = lies(raw, "moves", 0)
             target = two.other(home)
             assert alter(raw, target, "moves", 0) is ErrorCode.NONE
-            until(lambda to=target: lies(raw, "moves", 0) == {to: False})
+            comes_to(lambda: lies(raw, "moves", 0), {target: False})
             assert produce_one(raw, "moves", 0) == (ErrorCode.NONE, 20 + turn)
             assert leader_and_offline(raw, "moves", 0) == (ErrorCode.NONE, 1, [])
         assert alter(raw, "/no/such/directory", "moves", 0) is ErrorCode.LOG_DIR_NOT_FOUND
@@ -74,7 +74,7 @@ def test_a_failed_log_directory_takes_only_its_own_partitions_offline(two: TwoDi
         gone = next(i for i in range(2) if lies(raw, "fails", i) == {two.second: False})
         kept = 1 - gone
         two.take_second_away()
-        until(lambda: leader_and_offline(raw, "fails", gone)[1] == -1)
+        comes_to(lambda: leader_and_offline(raw, "fails", gone)[1], -1)
         assert leader_and_offline(raw, "fails", gone) == (ErrorCode.LEADER_NOT_AVAILABLE, -1, [1])
         assert produce_one(raw, "fails", gone) == (ErrorCode.KAFKA_STORAGE_ERROR, -1)
         assert produce_one(raw, "fails", kept) == (ErrorCode.NONE, 1)
@@ -82,7 +82,7 @@ def test_a_failed_log_directory_takes_only_its_own_partitions_offline(two: TwoDi
         assert alter(raw, two.first, "fails", gone) is ErrorCode.KAFKA_STORAGE_ERROR
     two.broker.restart()
     with two.broker.connect() as raw:
-        until(lambda: leader_and_offline(raw, "fails", kept)[1] == 1)
+        comes_to(lambda: leader_and_offline(raw, "fails", kept)[1], 1)
         time.sleep(1)
         assert leader_and_offline(raw, "fails", gone) == (ErrorCode.LEADER_NOT_AVAILABLE, -1, [1])
         # Apache Kafka returns either, depending on when its startup finds the failed directory.
@@ -94,5 +94,5 @@ def test_a_failed_log_directory_takes_only_its_own_partitions_offline(two: TwoDi
     two.give_second_back()
     two.broker.start()
     with two.broker.connect() as raw:
-        until(lambda: leader_and_offline(raw, "fails", gone)[1] == 1)
-        until(lambda: produce_one(raw, "fails", gone) == (ErrorCode.NONE, 1))
+        comes_to(lambda: leader_and_offline(raw, "fails", gone)[1], 1)
+        comes_to(lambda: produce_one(raw, "fails", gone), (ErrorCode.NONE, 1))

@@ -123,6 +123,7 @@ class Observer:
     ) -> Difference:
         own = [entry for entry in failure.traceback if _is_of_a_test(Path(entry.path).resolve())]
         own = own or [failure.traceback[-1]]
+        innermost = next((e for e in own[::-1] if Path(e.path).name != "waiting.py"), own[-1])
         helper = next((entry.name for entry in own if entry.name in PREPARATIONS), None)
         is_preparation = is_setup or helper is not None
         statements = [" ".join(str(entry.statement).split()) for entry in own]
@@ -142,13 +143,15 @@ class Observer:
                 "actual": "no response" if response is None else tree_of(response, version),
             }
         compared = self._compared if failure.type is AssertionError else None
+        awaited = failure.value.compared if isinstance(failure.value, WaitTimeout) else ()
+        if awaited and not isinstance(awaited[0], bool):  # a condition tells no values
+            self.pytest_assertrepr_compare("==", *awaited[::-1])
+            compared = self._compared
         pairs = self._pairs if compared else []
-        if isinstance(failure.value, WaitTimeout) and failure.value.compared:
-            pairs = list(_unequal(*failure.value.compared))
         # Of several wrong codes, a missing error is the gravest.
         codes = max(starmap(_codes, pairs), key=lambda one: (one[1:] == ("NONE",), one), default=())
         if pairs and exchange and not codes:
-            code = Path(own[-1].path).read_text("utf-8")
+            code = Path(innermost.path).read_text("utf-8")
             exchange["sources"] = _sources(pairs[0], exchange["actual"], code)
         text = failure.exconly()[:TEXT_CHARACTERS_MAX]
         if not (exchange or codes or compared) and (reported := _reported(failure.value, text)):
@@ -163,7 +166,7 @@ class Observer:
             place=f"{failure.typename} {place}",
             codes=codes,
             raised=failure.typename,
-            function=next((e.name for e in own[::-1] if Path(e.path).name != "waiting.py"), ""),
+            function=innermost.name,
             marks=frozenset([Timed.FAILURE] * is_timed),
             is_preparation=is_preparation,
             before=History(_history(self._connector)).before(exchange.get("request")),

@@ -102,25 +102,29 @@ def comes_to(
     interval_s: float = INTERVAL_S,
 ) -> None:
     """Call `read` until it returns `expected`. Raises WaitTimeout with both values."""
-    waiting = attempts(f"expected {expected!r}", timeout_s=timeout_s, interval_s=interval_s)
-    result = None
-    try:
-        for attempt in waiting:
-            attempt.result = result = read()
-            if result == expected:
-                return
-    except WaitTimeout as timeout:
-        timeout.compared = timeout.compared or (expected, result)
-        raise
+    for attempt in _attempts_for(expected, timeout_s, interval_s):
+        attempt.result = read()
+        if attempt.result == expected:
+            return
 
 
 async def comes_to_asyncio(read: Callable[[], Awaitable[object]], expected: object) -> None:
     """Do as `comes_to` with an async `read`, under asyncio."""
-    for attempt in attempts(f"expected {expected!r}", interval_s=0):
+    for attempt in _attempts_for(expected, None, 0):
         attempt.result = await read()
         if attempt.result == expected:
             return
         await asyncio.sleep(INTERVAL_S)
+
+
+def _attempts_for(expected: object, timeout_s: float | None, pause_s: float) -> Iterator[Attempt]:
+    """Do as `attempts`, and add both values to its timeout, but not to one of the loop's body."""
+    try:
+        for attempt in attempts(f"expected {expected!r}", timeout_s=timeout_s, interval_s=pause_s):
+            yield attempt
+    except WaitTimeout as timeout:
+        timeout.compared = expected, attempt.result
+        raise
 
 
 def _name_of(condition: object) -> str:

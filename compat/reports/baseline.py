@@ -219,7 +219,9 @@ def keyed_fields(
     elif difference.place == BROKER_FAILS and difference.is_unanswered:
         yield (_line(check_id), f"{BROKER_FAILS} at {difference.api}"), None
     elif difference.failure:
-        how = f" ({', '.join(difference.mismatches)})" if difference.mismatches else ""
+        # Chance decides which value a wait sees last.
+        kinds = () if difference.raised == "WaitTimeout" else difference.mismatches
+        how = f" ({', '.join(kinds)})" if kinds else ""
         yield (_line(check_id), _line(difference.place + how)), None
     else:
         step = _line(f"{check_id}: {difference.step}")

@@ -13,13 +13,14 @@ from kbroker.compat.fatal import FatalRequest
 from kbroker.compat.kit.waiting import WaitTimeout, comes_to
 from kbroker.compat.marks import Timed, Unsent
 from kbroker.compat.raw import Connector
+from kbroker.compat.reports.baseline import keyed_fields
 from kbroker.compat.reports.impact import leaf
 from kbroker.compat.reports.results import Field, Obstacle
 from kbroker.compat.reports.stock_clients import APIS
 from kbroker.compat.reports.tables import table
 from kbroker.compat.served import NotServed
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.metadata import MetadataRequest
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 
 def throw(error):
@@ -169,7 +170,34 @@ def test_a_wait_in_vain_has_the_codes_that_it_compared_and_keeps_its_key_in_base
         comes_to(lambda: 0, ErrorCode.UNKNOWN_MEMBER_ID, timeout_s=0)
 
     (found,) = observed(observer, test).differences
-    assert (found.codes, found.mismatches) == (("UNKNOWN_MEMBER_ID", "NONE"), ())
+    assert found.codes == ("UNKNOWN_MEMBER_ID", "NONE")
+    assert [field for (_, field), _ in keyed_fields("a", found)] == [found.place]
+
+
+def test_a_wait_in_vain_has_both_values_and_the_field_that_the_test_reads(observer, monkeypatch):
+    monkeypatch.setattr(
+        pytest_checks, "_is_of_a_test", lambda path: "compat" in path.parts
+    )  # with the kit
+    response = MetadataResponse(controller_id=7)
+
+    def test():
+        observer._connector.latest = MetadataRequest(), 4, response
+        comes_to(lambda: response.controller_id, 1, timeout_s=0)
+
+    (found,) = observed(observer, test).differences
+    assert (found.fields, found.mismatches) == ((Field("", "1", "7"),), ("other values",))
+    assert found.sources == ("controller_id",)
+
+
+def test_a_condition_that_stays_false_is_not_taken_for_a_field_with_the_value_0(observer):
+    response = MetadataResponse(controller_id=0)
+
+    def test():
+        observer._connector.latest = MetadataRequest(), 4, response
+        comes_to(lambda: response.controller_id > 0, True, timeout_s=0)
+
+    (found,) = observed(observer, test).differences
+    assert found.sources == found.mismatches == ()
 
 
 @pytest.mark.shows("Fetch")

@@ -57,6 +57,21 @@ def test_a_wait_for_a_value_ends_at_that_value():
     assert left == [4]
 
 
+def test_a_wait_for_a_value_has_both_values_unless_a_wait_inside_it_timed_out(monkeypatch):
+    async def read():
+        return 1
+
+    def compared(wait):
+        with pytest.raises(WaitTimeout) as failure:
+            wait()
+        return failure.value.compared
+
+    monkeypatch.setattr(waiting.Limit, "default_s", 0)
+    assert compared(lambda: comes_to(lambda: 1, 2)) == (2, 1)
+    assert compared(lambda: asyncio.run(waiting.comes_to_asyncio(read, 2))) == (2, 1)
+    assert compared(lambda: comes_to(lambda: until(list), 2)) == ()
+
+
 def test_only_a_wait_without_a_limit_of_its_own_follows_the_default(monkeypatch):
     monkeypatch.setattr(waiting, "time", Clock())
     monkeypatch.setattr(waiting.Limit, "default_s", 3)

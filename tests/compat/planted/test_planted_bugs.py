@@ -8,7 +8,7 @@ from kbroker.compat.command.pytest_checks import SUITE
 from kbroker.wire.api_keys import API_TABLE
 from tests.compat.command.running import checks, compat
 
-from .bugs import BUGS
+from .bugs import BUGS, DATA, committed
 from .proxy import behind_proxy, three_behind_proxies
 
 # The newest versions of Apache Kafka 2.8, for the APIs that most checks need. -1 drops an API.
@@ -152,3 +152,20 @@ def test_a_test_that_sees_the_other_brokers_is_judged(causes_of):
 @pytest.mark.full
 def test_a_bug_in_credentials_is_one_cause_on_a_disposable_broker(causes_of):
     causes_of([NEEDS_DISPOSABLE], OLD, "--disposable", *checks("authentication.scram_users"))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("timeout_s", [6])
+def test_an_offset_that_a_test_awaits_in_vain_risks_data(new_broker, tmp_path, timeout_s):
+    def offsets_are_lost(call):
+        yield
+        for one in committed(call):
+            one.committed_offset = -1
+
+    test = "behaviour.unstable_offsets/test_the_last_offset_committed_within_a_transaction_wins"
+    with behind_proxy(new_broker, [("OffsetFetch", offsets_are_lost)], {}) as bootstrap:
+        ended = compat(tmp_path, bootstrap, f"--request-timeout={timeout_s}", *checks(test))
+    (cause,) = ended.report["findings"]
+    assert cause["severity"] == DATA
+    assert cause["why"].startswith("The wrong value is that of committed_offset in OffsetFetch")
+    assert "result: expected [(0, 6), (0, -1)], got [(0, -1), (0, -1)]" in ended.out
