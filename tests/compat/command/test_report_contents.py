@@ -24,8 +24,8 @@ def test_the_json_has_the_run_its_checks_and_an_example():
     keys = "format", "target", "reference", "seconds", "status", "ended", "notes"
     assert [document[key] for key in keys] == [1, "b:1", "Kafka", 1.3, 1, None, ["a note"]]
     assert [list(one.values()) for one in document["checks"]] == [
-        ["a.b/Produce/v9", "produce", "different", "", 3, 1],
-        ["a.b/Fetch/v18", "fetch", "not supported", "Fetch v18 is not advertised", 1, 0],
+        ["a.b/Produce/v9", "produce", "different", "", False, 3, 1],
+        ["a.b/Fetch/v18", "fetch", "not supported", "Fetch v18 is not advertised", False, 1, 0],
     ]
     assert (finding["area"], finding["reasons"]) == ("produce", [])
     assert finding["steps"] == {"a.b/Produce/v9": ["one"]}
