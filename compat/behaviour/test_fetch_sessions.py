@@ -120,7 +120,7 @@ def test_an_idle_incremental_fetch_waits_for_max_wait_ms(session: Session) -> No
 def test_a_produced_record_completes_a_waiting_incremental_fetch(
     connect: Callable[[], RawClient], topic: tuple[str, bytes], session: Session
 ) -> None:
-    wait_s = session.raw.capped(60) / 2
+    wait_s = session.raw.connector.capped(60) / 2
     producer = threading.Timer(0.3, produce, (connect(), topic[0], batch(b"v")))
     producer.start()
     started = time.monotonic()
