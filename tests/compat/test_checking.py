@@ -12,7 +12,6 @@ pytestmark = pytest.mark.full
 TEST = """
 from kbroker.compat.behaviour.topic_requests import make_topic, produce
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.raw import RawClient
 
 def test_it(new_broker):
     broker = new_broker({})
