@@ -63,6 +63,7 @@ class Needs(Mark):
     ONE_BROKER = "assumes a cluster of one broker"
     AUTO_CREATION = "needs auto.create.topics.enable=true"
     DELETION = "needs delete.topic.enable=true"
+    TRANSACTION_LEVEL = "needs the recorded level of transaction.version"
 
 
 class Sees(Mark):

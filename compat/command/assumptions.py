@@ -51,6 +51,8 @@ LOGIN: Subjects = (Sees.LOGIN, "SaslHandshake", "SaslAuthenticate", *TOKENS)
 CONSUMER_GROUPS = (Sees.CONSUMER_GROUPS, "ConsumerGroupHeartbeat", "ConsumerGroupDescribe")
 FEATURES = (Sees.FEATURES, "ApiVersions")
 QUORUM = ("DescribeQuorum", "AddRaftVoter", "RemoveRaftVoter", "UpdateRaftVoter")
+TRANSACTION_VERSION = "transaction.version"
+TRANSACTIONS = (Needs.TRANSACTION_LEVEL, "AddOffsetsToTxn", "TxnOffsetCommit", "EndTxn")
 ACLS = ("CreateAcls", "DescribeAcls", "DeleteAcls")
 
 
@@ -194,6 +196,10 @@ def _of_the_cluster(plan: RunPlan, target: Target, recording: Recording) -> Iter
     if value(AUTHORIZER):  # with a login, the scenarios `acls` compare these APIs
         yield Doubt("assumes a broker without an authorizer", ACLS)
     theirs, changed = recorded_levels(recording), changed_levels(target, recording)
+    if TRANSACTION_VERSION in changed:
+        # Tests choose their versions by the level. Scenarios send the recorded ones, which at
+        # level 0 leave Apache Kafka with transactions that cannot end.
+        yield Doubt(Needs.TRANSACTION_LEVEL.value, TRANSACTIONS, prevents=True)
     if KRAFT_VERSION in changed:
         yield Doubt(f"assumes {KRAFT_VERSION} at level {theirs.get(KRAFT_VERSION, 0)}", QUORUM)
     for name in (*changed, *(name for name in theirs if name not in target.features)):

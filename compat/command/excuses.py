@@ -10,15 +10,18 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.reports.baseline import keyed_fields, read_baseline
 from kbroker.compat.reports.circumstances import errors_met
+from kbroker.compat.reports.impact import WORDING, leaf
 from kbroker.compat.reports.results import BROKER_FAILS
 
 if TYPE_CHECKING:
     from kbroker.compat.reports.baseline import Baseline
-    from kbroker.compat.reports.results import Check, Difference
+    from kbroker.compat.reports.results import Check, Difference, Field
+    from kbroker.compat.tree import Tree
 
 EXCUSED = "with the broker's settings, kbroker differs in the same way"
 # What two runs cannot have in common: names, readings of a clock, and addresses of objects.
 OF_ONE_RUN = re.compile(r"-[0-9a-f]+r-[0-9a-f]+n\d+|NOW[+-]\d+|\b\d{13}\b|\bat 0x[0-9a-f]+")
+NUMBERED = re.compile(r"\S*\d\S*")  # in the text of an exception, such as an id or a duration
 
 
 def may_be_excused(check: Check) -> bool:
@@ -53,17 +56,32 @@ def _open_parts(check_id: str, difference: Difference) -> dict[str, tuple[object
     if difference.failure:
         return {"": _outcome_of_failure(difference)}
     return {
-        field.path: (difference.step, field.path, _timeless(field.actual))
+        field.path: (difference.step, field.path, _value_of(difference.api, field))
         for key, field in keyed_fields(check_id, difference)
         if field and not _kbrokers_own().accepting(*key)
     }
 
 
+def _value_of(api: str, field: Field) -> str:
+    return _timeless(_without_wording(field.actual, leaf(api, field.path)))
+
+
 def _outcome_of_failure(difference: Difference) -> tuple[object, ...]:
     """Return where a test or preparation failed, and the value or the error that it got."""
-    got = difference.fields[0].actual if difference.fields else difference.failure.splitlines()[0]
-    values = _timeless(difference.wrong_values or got)
-    return difference.place, difference.function, values, *sorted(errors_met(difference))
+    errors = sorted(errors_met(difference))
+    values: object = difference.wrong_values or [one.actual for one in difference.fields]
+    if not (values or errors):
+        values = NUMBERED.sub("*", difference.failure.splitlines()[0])
+    return difference.place, difference.function, _timeless(values), *errors
+
+
+def _without_wording(value: Tree, name: str) -> Tree:
+    """Return a value without its messages for people, since kbroker has its own words for some."""
+    if isinstance(value, dict):
+        return {key: _without_wording(one, key) for key, one in value.items()}
+    if isinstance(value, list):
+        return [_without_wording(one, name) for one in value]
+    return "*" if value and WORDING.search(name) else value
 
 
 @cache

@@ -20,7 +20,7 @@ from kbroker.compat.differential.transactional_producer import (
     commit_request,
 )
 from kbroker.compat.kit.producers import BROKERS_ADD_VERSION
-from kbroker.compat.marks import Harmless, Newer, Sees, Unsent
+from kbroker.compat.marks import Harmless, Needs, Newer, Sees, Unsent
 from kbroker.compat.placing import TRANSACTION
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
@@ -42,6 +42,7 @@ if TYPE_CHECKING:
 
     from kbroker.compat.differential.peer import Peer
 
+MARKS = [Needs.TRANSACTION_LEVEL]
 TRANSACTIONS_SINCE = 3  # of Produce
 ADDS_SINCE = 12  # of Produce
 ADDS_GROUP_SINCE = 5  # of TxnOffsetCommit

@@ -16,6 +16,7 @@ from .doubting import LEVELS, differing, doubts, marks_of
 FETCH = "fetch.offsets/Fetch/v12"
 STEP = "metadata.by_id/{}/v1".format  # of a scenario without marks
 TEST = "behaviour.headers/test_a_metadata_response_header"  # a test without marks
+OPEN_TRANSACTIONS = "behaviour.read_committed/test_read_committed_returns_nothing"
 TWO_NODES = {1: ("a", 1), 2: ("b", 1)}
 OFFSET, THROTTLE = Field("base_offset", 0, 1), Field("throttle_time_ms", 0, 7)
 OPERATIONS = Field("topic_authorized_operations", 3576, 8)
@@ -93,6 +94,14 @@ def test_another_node_id_excuses_only_the_descriptions_of_a_broker():
     assert exemption(found, name, OFFSET) == exemption(doubts(), name, OFFSET, marks=marks) == ""
 
 
+def test_the_scenarios_of_transactions_start_only_at_the_recorded_level():
+    found, marks = (
+        doubts(features=LEVELS | {"transaction.version": 0}),
+        marks_of("transactions.ends"),
+    )
+    assert (found.against(marks), doubts().against(marks)) == (Needs.TRANSACTION_LEVEL.value, "")
+
+
 def test_an_authorizer_excuses_only_the_apis_of_acls():
     found = doubts({"authorizer.class.name": "a"})
     assert exemption(found, STEP("DescribeAcls"), OFFSET).endswith("without an authorizer")
@@ -108,7 +117,7 @@ def test_an_authorizer_excuses_only_the_apis_of_acls():
         ({"nodes": TWO_NODES}, "clients.admin_aiokafka/test_aiokafka_describes_the_cluster"),
         ({"nodes": TWO_NODES}, "topics.more_partitions/CreatePartitions/v3"),
         ({"settings": {"compression.type": "gzip"}}, "produce.bad_batches/Produce/v13"),
-        ({"features": LEVELS | {"transaction.version": 0}}, STEP("EndTxn")),
+        ({"features": LEVELS | {"transaction.version": 0}}, OPEN_TRANSACTIONS),
     ],
 )
 def test_the_name_of_a_check_excuses_nothing(broker, name):

@@ -12,7 +12,13 @@ from kbroker.local.settings import DEFAULTS
 
 from .runs import differing, failed
 
+REFUSED = "NONE", "INVALID_RECORD"
 KAFKA = {"error_code": "NONE", "offset": 1, "timestamp": "NOW+2"}
+
+
+def raising(text, **more):
+    check = failed(**more)
+    return replace(check, differences=[replace(check.differences[0], failure=text)])
 
 
 def step(**values):
@@ -28,6 +34,9 @@ def step(**values):
         (failed(wrong_values=("1799547600123",)), failed(wrong_values=("1799547609876",))),
         (failed(wrong_values=("t-3f9a01r-1cn0",)), failed(wrong_values=("t-3f9a01r-2dn7",))),
         (failed(is_preparation=True), failed(is_preparation=True)),
+        (step(errors=[{"error_message": "a"}]), step(errors=[{"error_message": "b"}])),
+        (raising("Refused: a", codes=REFUSED), raising("Refused: b", codes=REFUSED)),
+        (raising("Failed for PID{Id:261}"), raising("Failed for PID{Id:4}")),
     ],
 )
 def test_a_difference_that_kbroker_shows_too_is_excused(check, on_kbroker):
@@ -48,6 +57,8 @@ def test_a_difference_that_kbroker_shows_too_is_excused(check, on_kbroker):
         (failed(fields=(Field("", "< 1", "2"),)), failed(fields=(Field("", "< 1", "3"),))),
         (failed(), failed("AssertionError at assert c == d")),
         (failed(codes=("NONE", "CORRUPT_MESSAGE")), failed(codes=("NONE", "INVALID_RECORD"))),
+        (step(error_message="a"), step(error_message=None)),
+        (raising("Timed out"), raising("Disconnected")),
         (failed(BROKER_FAILS), failed(BROKER_FAILS)),
     ],
 )
