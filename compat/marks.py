@@ -45,6 +45,22 @@ class Timed(Mark):
     FAILURE = "a pause of the broker can cause it"
 
 
+class Invariant(Mark):
+    """What the workload holds a broker to, from the gravest. Its failures have one as a mark."""
+
+    ONCE = "each acknowledged record is read once and in order"
+    UNCHANGED = "records are read as they were written"
+    ISOLATED = "no open or aborted transaction is visible"
+    COMMITS = "a committed offset can be read back"
+    OFFSETS = "watermarks and listed offsets agree with the log"
+    ONE_OWNER = "a partition has one owner, as assigned"
+    ADVANCES = "every partition advances"
+    MEMBERS = "no live member is expelled"
+    CONNECTIONS = "no connection is closed"
+    RESPONSES = "each request gets a well-formed response"
+    ACCEPTED = "no valid request is refused"
+
+
 class Newer(Mark):
     """A rule that Kafka added without a version of its own. See `command/predating.py`."""
 

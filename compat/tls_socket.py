@@ -26,6 +26,9 @@ class RawTlsSocket(TlsSocket):
     def gettimeout(self) -> float | None:
         return self._plain.gettimeout()
 
+    def fileno(self) -> int:
+        return self._plain.fileno()
+
     def close(self) -> None:
         self._plain.close()
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat.reports.baseline import keyed_fields, read_baseline
 from kbroker.compat.reports.circumstances import errors_met
 from kbroker.compat.reports.impact import WORDING, leaf
-from kbroker.compat.reports.results import BROKER_FAILS
+from kbroker.compat.reports.results import BROKER_FAILS, WORKLOAD
 
 if TYPE_CHECKING:
     from kbroker.compat.reports.baseline import Baseline
@@ -50,8 +50,9 @@ def _open_parts(check_id: str, difference: Difference) -> dict[str, tuple[object
     """Return what must be equal on kbroker, for a failure or for each path of a step.
 
     No setting excuses a crash, or a field in which kbroker differs from Kafka with any settings.
+    Nor does one excuse the workload, which fits itself to the settings.
     """
-    if difference.place == BROKER_FAILS:
+    if difference.place == BROKER_FAILS or check_id == WORKLOAD:
         return {}
     if difference.failure:
         return {"": _outcome_of_failure(difference)}

@@ -37,6 +37,9 @@ if TYPE_CHECKING:
 
     from kbroker.common.releases.release import Release
 
+WORKLOAD_S = 50
+SEARCH_SHARE = 1 / 3  # of --timeout, within which the workload may begin to minimise a failure
+
 
 def main(arguments: argparse.Namespace) -> int:
     """Return the exit status. Raises UserError for invalid options, before anything is sent."""
@@ -53,6 +56,9 @@ def main(arguments: argparse.Namespace) -> int:
             at_once=arguments.at_once,
             request_timeout_s=arguments.request_timeout,
             skipped=arguments.skip,
+            workload_seed=arguments.seed,
+            workload_s=WORKLOAD_S,
+            search_deadline=time.monotonic() + arguments.timeout * SEARCH_SHARE,
         )
         secrets = _log_in_with(command_config_of(arguments))
         if arguments.list:
@@ -145,6 +151,8 @@ def _repeating(arguments: argparse.Namespace, release: Release) -> list[str]:
     if arguments.bootstrap or not arguments.start:
         words += ["--bootstrap", bootstrap_of(arguments)]
     words += ["--as", release.name]
+    if arguments.seed != RunPlan.workload_seed:
+        words += ["--seed", str(arguments.seed)]
     if path := command_config_of(arguments):
         words += ["--command-config", path]
     return words + [f"--{flag}" for flag in ("disposable", "long") if getattr(arguments, flag)]

@@ -57,6 +57,9 @@ class RunPlan:
     may_restart: bool = False
     stalls_left: int = 2  # restarts of a broker that responds to probes, and not to preparations
     fatal: list[Fatal] = field(default_factory=list)
+    workload_seed: int = 1
+    workload_s: float = 0  # for which its producers write
+    search_deadline: float = 0  # the monotonic time after which its failures are not minimised
 
     def wants(self, check: Check) -> bool:
         """Return whether a check is in one of the areas, or has one of the ids."""

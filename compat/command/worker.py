@@ -27,6 +27,7 @@ from kbroker.system.tuning import share_objects_with_forks
 from .plan import PLANNED
 from .predating import may_have_old_coordinator
 from .replaying import Replays
+from .workload_check import workload_jobs
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -53,6 +54,7 @@ def main(folder: Path) -> None:
         connector = Connector(Guard(""), None, 0)  # so that the same tests are collected
     replays = Replays(plan, connector, release)
     plan.emit(PLANNED, replays.planned)
+    workload = workload_jobs(plan, connector)
 
     def run(tests: Sequence[Job], early_tests: Sequence[Job]) -> None:
         if plan.target is None:
@@ -61,15 +63,15 @@ def main(folder: Path) -> None:
         # When a topic is deleted, the old coordinator drops all empty groups without offsets.
         drops_groups = may_have_old_coordinator(release, plan.target)
         if plan.is_stepwise:  # in search of a crash, those that began last go first
-            phases = [jobs[::-1] for jobs in (tests, keeping, deleting, early_tests)]
+            phases = [jobs[::-1] for jobs in (tests, keeping, deleting, early_tests, workload)]
         elif plan.is_disposable and drops_groups:
-            phases = [early_tests, tests, keeping, deleting]
+            phases = [early_tests, tests, [*workload, *keeping], deleting]
         elif plan.is_disposable:  # some tests change the cluster, which scenarios would see
-            phases = [[*early_tests, *tests], keeping, deleting]
+            phases = [[*early_tests, *tests], [*workload, *keeping], deleting]
         elif drops_groups:
-            phases = [[*early_tests, *keeping], [*deleting, *tests]]
+            phases = [[*workload, *early_tests, *keeping], [*deleting, *tests]]
         else:
-            phases = [[*early_tests, *keeping, *deleting, *tests]]
+            phases = [[*workload, *early_tests, *keeping, *deleting, *tests]]
         for jobs in phases:
             _side_by_side(jobs, plan)
         for job in alone:

@@ -20,6 +20,7 @@ AREAS = {
     "restarts": "data across a clean stop and a SIGKILL",
     "security": "logins, ACLs, quotas, credentials and tokens",
     "clients": "librdkafka, kafka-python and aiokafka",
+    "workload": "a minute of producers, consumers and groups, judged by invariants",
 }
 # The first pattern that is found in an API's name decides. All other APIs are of the cluster.
 OF_APIS = {

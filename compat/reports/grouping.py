@@ -19,7 +19,7 @@ from kbroker.compat.marks import Rule, Unsent
 
 from .circumstances import error_codes, errors_met, leaves
 from .impact import WORDING, Cause, Severity, is_of_entries, leaf, outcome_of
-from .results import BROKER_FAILS, NULL_OR_EMPTY
+from .results import BROKER_FAILS, NULL_OR_EMPTY, WORKLOAD
 from .tables import table
 
 if TYPE_CHECKING:
@@ -95,7 +95,9 @@ class Symptom:
 
     @property
     def test(self) -> str:
-        """Return the id without a test's parameters."""
+        """Return the id without a test's parameters. The workload's failures are all separate."""
+        if self.check.id == WORKLOAD:
+            return self.difference.place
         return self.check.id.partition("[")[0]
 
     @cached_property

@@ -21,7 +21,7 @@ from kbroker.compat.compare import (
     SILENT,
     path_below,
 )
-from kbroker.compat.marks import Access, Harmless, Unsent
+from kbroker.compat.marks import Access, Harmless, Invariant, Unsent
 from kbroker.storage.record.batch import CODEC_MASK
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.schema import tagged, untagged
@@ -116,6 +116,8 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
         return [(_before_the_login(difference), field) for field in difference.fields]
     if Access.KEEPS_OUT in difference.marks and difference.raised == "AssertionError":
         return [(SERVED_WITHOUT_A_LOGIN, None)]
+    if broken := next((one for one in Invariant if one in difference.marks), None):
+        return [(_of_invariant(broken, difference), None)]
     found = _causes(check_id, difference)
     served = [field for cause, field in found if _lets_in(cause)]
     if served and check_id.startswith(SECURED):
@@ -132,6 +134,14 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
         grave = Cause(Severity.CLIENTS, title, why, "oldest versions", clients=clients)
         return [(grave if not f or f.path.endswith("min_version") else c, f) for c, f in found]
     return found
+
+
+def _of_invariant(broken: Invariant, difference: Difference) -> Cause:
+    rank, why = table("invariants")[broken.name]
+    how = " ".join([difference.api, *difference.codes[1:]]).strip()
+    title = f"The workload breaks “{broken.value}”{f' ({how})' if how else ''}"
+    why = " ".join([why, *map(_reaction, difference.codes[1:])])
+    return Cause(Severity[rank.upper()], title, why, difference.place, difference.codes)
 
 
 def _before_the_login(difference: Difference) -> Cause:

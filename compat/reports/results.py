@@ -1,6 +1,6 @@
 """The results of `kbroker compat`: a run, its checks, and their differences. All can be pickled.
 
-A check is a test, or the steps of one scenario that use one version of one API:
+A check is the workload, a test, or the steps of one scenario that use one version of one API:
 
     behaviour.fetch/test_every_fetch_version_returns_the_records[6]
     clients.commits/test_the_last_committed_offset_and_metadata_are_returned[aiokafka]
@@ -27,6 +27,7 @@ ORDER = " (order)"  # ends the path of a list that has Kafka's entries in anothe
 NULL_OR_EMPTY, OTHER_VALUES = "null or empty", "other values"
 BROKER_FAILS = "the broker crashes or hangs"  # the `place` of such a difference
 WHOLE_RUN = "run"  # the id under which a crash is reported that no single check causes
+WORKLOAD = "workload"  # the id of the workload's one check, and its area
 
 
 class Outcome(StrEnum):

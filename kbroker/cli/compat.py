@@ -67,6 +67,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--list", action="store_true", help="print the checks and their areas, and run nothing")
     add("--long", action="store_true", help="also run the longest tests")
     add(
+        "--seed",
+        type=int,
+        default=1,
+        metavar="N",
+        help="draw the workload's settings and traffic from this seed (default: %(default)s)",
+    )
+    add(
         "--disposable",
         action="store_true",
         help="also run the checks that change the cluster, and may break it",

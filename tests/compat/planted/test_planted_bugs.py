@@ -57,6 +57,8 @@ OF_CLUSTERS = {
 }
 APART = (NEEDS_DISPOSABLE, *HINTS, *ALONE, *RARE, *OF_CLUSTERS)
 TOGETHER = [name for name in BUGS if name not in APART]
+# A broken invariant has no field by which it could join the cause of a step.
+NO_WORKLOAD = "--skip=workload"
 
 
 @pytest.fixture
@@ -131,12 +133,12 @@ def test_an_undisclosed_default_of_three_partitions_is_no_cause(new_broker, tmp_
 @pytest.mark.full
 @pytest.mark.parametrize("newest", [{}, OLD], ids=["new versions", "old versions"])
 def test_each_of_many_bugs_in_one_broker_is_one_cause(causes_of, newest):
-    causes_of(TOGETHER, newest)
+    causes_of(TOGETHER, newest, NO_WORKLOAD)
 
 
 @pytest.mark.full
 def test_no_excuse_of_a_cluster_hides_one_of_many_bugs(causes_of):
-    causes_of(TOGETHER + HINTS, {}, is_cluster=True)
+    causes_of(TOGETHER + HINTS, {}, NO_WORKLOAD, is_cluster=True)
 
 
 @pytest.mark.full
