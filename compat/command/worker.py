@@ -36,6 +36,8 @@ if TYPE_CHECKING:
 
 TEST_FOLDERS = ("behaviour", "clients")
 TIMER_S = 15  # the longest timer that a test awaits: a share lock, or a transaction's expiry
+# A wait must end before the limit of a call in testing.py, which would lose its values.
+TIMEOUTS_PER_WAIT = 3.75
 
 
 def main(folder: Path) -> None:
@@ -49,7 +51,8 @@ def main(folder: Path) -> None:
             plan.seed, plan.request_timeout_s, is_disposable=plan.is_disposable
         )
         connector.fatal, connector.waits = plan.fatal, plan.folder
-        Limit.default_s = TIMER_S + plan.request_timeout_s
+        timeout_s = plan.request_timeout_s
+        Limit.default_s = min(TIMER_S + timeout_s, TIMEOUTS_PER_WAIT * timeout_s)
     else:
         connector = Connector(Guard(""), None, 0)  # so that the same tests are collected
     replays = Replays(plan, connector, release)

@@ -157,7 +157,7 @@ def test_a_bug_in_credentials_is_one_cause_on_a_disposable_broker(causes_of):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("timeout_s", [6])
+@pytest.mark.parametrize("timeout_s", [4, 6], ids=["a short limit of calls", "the usual wait"])
 def test_an_offset_that_a_test_awaits_in_vain_risks_data(new_broker, tmp_path, timeout_s):
     def offsets_are_lost(call):
         yield
