@@ -12,11 +12,9 @@ from kbroker.compat.behaviour.release import serves, versions
 from kbroker.compat.behaviour.topic_requests import (
     LATEST,
     PRODUCE_VERSION,
-    TopicId,
     assert_error,
     assert_none,
     bytes_of,
-    describe,
     fetch,
     fetch_request,
     list_offset,
@@ -25,7 +23,7 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
 )
 from kbroker.compat.kit import request_for
-from kbroker.compat.kit.batches import batch
+from kbroker.compat.kit.batches import AS_SENT, batch
 from kbroker.compat.marks import Newer, Unsent
 from kbroker.compat.raw import ConnectionClosed, RawClient
 from kbroker.storage.record.batch import batch_crc
@@ -263,10 +261,13 @@ def test_every_produce_version_appends_the_batch(
     assert answer.log_start_offset == (0 if version >= 5 else -1)
 
 
-def test_a_few_trailing_bytes_after_the_batch_are_dropped(raw: RawClient, topic: str) -> None:
+def test_a_few_trailing_bytes_after_the_batch_are_dropped(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
+    topic_id = make_topic(raw, topic := unique("topic"), 1, **AS_SENT)
     sent = batch(b"v", timestamps=[now_ms() - 1000])  # the broker's own time could equal now
     assert_none(produce(raw, topic, sent + b"\0" * 5).error_code)
-    found = fetch(raw, fetch_request(TopicId.of(describe(raw, topic)), 0))
+    found = fetch(raw, fetch_request(topic_id, 0))
     assert bytes_of(found)[16:] == sent[16:]  # the broker sets the offset and the epoch
 
 

@@ -59,8 +59,14 @@ def _open_parts(check_id: str, difference: Difference) -> dict[str, tuple[object
     return {
         field.path: (difference.step, field.path, _value_of(difference.api, field))
         for key, field in keyed_fields(check_id, difference)
-        if field and not _kbrokers_own().accepting(*key)
+        if field and not _is_kbrokers_own(difference.api, field, key)
     }
+
+
+def _is_kbrokers_own(api: str, field: Field, key: tuple[str, str]) -> bool:
+    # The baseline has no values for messages, and a missing one is more than other words.
+    lacks_a_message = field.actual is None and WORDING.search(leaf(api, field.path))
+    return not lacks_a_message and bool(_kbrokers_baseline().accepting(*key))
 
 
 def _value_of(api: str, field: Field) -> str:
@@ -86,7 +92,7 @@ def _without_wording(value: Tree, name: str) -> Tree:
 
 
 @cache
-def _kbrokers_own() -> Baseline:
+def _kbrokers_baseline() -> Baseline:
     return read_baseline(Path(__file__).parents[1] / "kbroker-baseline.toml")
 
 

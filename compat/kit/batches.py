@@ -12,6 +12,10 @@ if TYPE_CHECKING:
 
 NO_PRODUCER = (-1, -1, -1)
 
+# The configs of a topic that stores batches as they are sent, whatever the broker's defaults.
+# Apache Kafka fails internally on some odd batches if it rewrites them, and kbroker does not.
+AS_SENT = {"compression_type": "producer", "message_timestamp_type": "CreateTime"}
+
 
 def batch(
     *values: bytes | None,

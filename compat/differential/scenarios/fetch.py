@@ -13,6 +13,7 @@ from kbroker.compat.differential.topic_requests import (
     fill,
     make_topic,
 )
+from kbroker.compat.kit.batches import AS_SENT
 from kbroker.compat.marks import Harmless
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.message import ZERO_UUID
@@ -58,9 +59,9 @@ def fetch(*topics: FetchTopic, **more: int) -> FetchRequest:
     )
 
 
-def filled(peer: Peer, name: str = "fetched", codec: Codec = Codec.SNAPPY) -> Topic:
+def filled(peer: Peer, name: str = "fetched", codec: Codec = Codec.SNAPPY, **config: str) -> Topic:
     """Create a topic: partition 0 has batches of 1 to 4 records, 1 is empty, 2 has large ones."""
-    topic = make_topic(peer, name, 4)
+    topic = make_topic(peer, name, 4, **config)
     fill(
         peer,
         topic,
@@ -155,7 +156,7 @@ def wrong_topics(peer: Peer) -> None:
 
 @scenario(FetchRequest, marks=[Harmless.AMOUNT])
 def limits(peer: Peer) -> None:
-    topic = filled(peer)
+    topic = filled(peer, "fetched", Codec.SNAPPY, **AS_SENT)
     for version in peer.spanning(FetchRequest, 4, 7, NAMES_LAST):
         v = f"v{version} "
         for size in (0, 1, 61, 100, 2067, 2068, 2069, 4000, 4136, 4137, 10_000, -1, 2**31 - 1):

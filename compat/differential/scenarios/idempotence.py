@@ -13,6 +13,7 @@ from kbroker.compat.differential.topic_requests import (
     produce_request,
     timestamps,
 )
+from kbroker.compat.kit.batches import AS_SENT
 from kbroker.compat.kit.producers import ProducerState
 from kbroker.compat.marks import Unsent
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
@@ -79,7 +80,7 @@ def ids(peer: Peer) -> None:
 @scenario(ProduceRequest, InitProducerIdRequest)
 def windows(peer: Peer) -> None:
     """Resend batches inside and outside the window of a producer's last five."""
-    topic = make_topic(peer, "windows", 12)
+    topic = make_topic(peer, "windows", 12, **AS_SENT)
     one = Producer(peer, topic, 0)
     for number in range(8):
         one.send("in order", number * 2, 2)

@@ -20,6 +20,7 @@ from kbroker.compat.differential.topic_requests import (
     usable,
 )
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.batches import AS_SENT
 from kbroker.compat.marks import Unsent
 from kbroker.compat.placing import placed
 from kbroker.storage.record.batch import (
@@ -232,7 +233,7 @@ def bad_batches(peer: Peer) -> None:
         "producer epoch alone": with_field(good, PRODUCER_EPOCH_AT, ">h", 5),
         "sequence alone": with_field(good, BASE_SEQUENCE_AT, ">i", 5),
     }
-    topic = make_topic(peer, "bad", len(cases))
+    topic = make_topic(peer, "bad", len(cases), **AS_SENT)
     for partition, (label, data) in enumerate(cases.items()):
         request = produce_request(topic, data, version=version, partition=partition)
         patience_s = SILENCE_S if data is None else TIMEOUT_S
@@ -274,7 +275,9 @@ def limits(peer: Peer) -> None:
     small = make_topic(peer, "small", max_message_bytes="200")
     compact = make_topic(peer, "compact", cleanup_policy="compact")
     both = make_topic(peer, "both", cleanup_policy="compact,delete")
-    stamped = make_topic(peer, "stamped", message_timestamp_type="LogAppendTime")
+    stamped = make_topic(
+        peer, "stamped", 1, **AS_SENT | {"message_timestamp_type": "LogAppendTime"}
+    )
     strict = make_topic(
         peer,
         "strict",

@@ -86,6 +86,12 @@ def test_a_difference_that_kbroker_has_with_any_settings_is_not_excused():
     assert (may_be_excused(check), without_shared(check, check)) == (False, check)
 
 
+def test_a_missing_message_is_excused_where_kbroker_only_has_other_words():
+    check = differing({"error_message": "a"}, {"error_message": None}, step="v13 old -strict")
+    check.id = "produce.limits/Produce/v13"
+    assert without_shared(check, check).reason == EXCUSED
+
+
 @pytest.mark.parametrize(
     "settings",
     [

@@ -92,7 +92,8 @@ def test_ordinary_settings_are_not_blamed(start, tmp_path, name):
     broker = start(ApacheKafka(tmp_path / "kafka", SETTINGS | ordinary.settings))
     ordinary.set_levels(broker)
     ended = compat(tmp_path, broker.bootstrap, "--area", ordinary.areas)
-    assert (ended.status, ended.report["left_behind"]) == (0, []), ended.out
+    assert ended.status == 0, ended.out + ended.err
+    assert ended.report["left_behind"] == []
 
 
 def test_a_cluster_of_three_nodes_is_not_blamed(tmp_path):
