@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.drills.faults.definitions.loads import BACKLOG
+from kbroker.drills.catalogue import BACKLOG
 from kbroker.drills.faults.scenarios import Scenario
 from kbroker.drills.plan.planning import why_impossible
 from kbroker.drills.plan.waiting import Limits, limits_of
@@ -129,7 +129,7 @@ class ScenarioRunner:
         One round shows a field such as the current minute. A field that changes by chance may need
         far more results than the search has seen, so backlogs follow while `may_be_chance`.
         """
-        deadline, backlog = trio.current_time() + CHANCE_S, Scenario(faults=(BACKLOG,))
+        deadline, backlog = trio.current_time() + CHANCE_S, BACKLOG.scenarios[0]
         is_impossible = why_impossible(backlog, self._system.profile, has_cluster=False)
         further = Scenario() if is_impossible else backlog
 
