@@ -176,7 +176,8 @@ class Application(Client):
         self.step_began = time.monotonic()
         name, known = self.random.choice(list(self.shared.topics.items()))
         found = describe(self.raw, name)
-        for one in (found, *found.partitions):
+        assert_none(found.error_code)
+        for one in found.partitions:
             assert_none(one.error_code)
         if (found.topic_id, len(found.partitions)) != (known.topic_id, len(known.partitions)):
             raise Broken(Invariant.RESPONSES, f"the id or the partitions of {name} have changed")

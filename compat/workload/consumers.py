@@ -199,9 +199,9 @@ class Consumer(Client):
         self.ledger.fetches.update(self.positions.keys())
         passed = [one for one in waiting if waiting[one] == self.positions[one]]
         self._passed_over = {one: self._passed_over.get(one, 0) + 1 for one in passed}
-        for one in passed:
-            if self._passed_over[one] > PASSED_OVER_MAX:
-                detail = f"{one} has records, and gets none in {PASSED_OVER_MAX} fetches in a row"
+        for partition, count in self._passed_over.items():
+            if count > PASSED_OVER_MAX:
+                detail = f"{partition} has records, and gets none in {count} fetches in a row"
                 raise Broken(Invariant.ADVANCES, detail)
         return self._waiting() not in ({}, waiting)
 

@@ -125,7 +125,8 @@ class ClassicMember(Member):
     def leave(self) -> None:
         response = groups.leave(self.raw, self.shared.group, (self.member_id, None))
         self.raw.heartbeat_at = inf
-        for one in (response, *response.members):
+        assert_none(response.error_code)
+        for one in response.members:
             assert_none(one.error_code)
 
     @property
