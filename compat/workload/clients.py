@@ -55,6 +55,7 @@ class Shared:
     ledger: Ledger
     topics: dict[str, MetadataResponseTopic] = field(default_factory=dict)
     group: str = ""
+    has_backlog: bool = False  # for which a consumer with small limits waits
     produced: threading.Event = field(default_factory=threading.Event)
     stopped: threading.Event = field(default_factory=threading.Event)
     # The last times at which a response or a thread was late, and at which a heartbeat was.

@@ -41,7 +41,6 @@ COMMIT_INTERVAL_S = 2.0
 COMMITS_SHARE = 0.7  # of the transactions with offsets
 SEEKS_SHARE, SEEK_RECORDS_MAX = 0.1, 30  # the first is of the fetches
 BYTES_MAX, SMALL_BYTES_MAX, MIN_BYTES = 1 << 20, 240, 20_000  # the limits are for a partition
-BACKLOG_SHARE = 0.6  # of the workload's time, after which a consumer with small limits begins
 # Of fetches in a row that return nothing for a partition with records. On Kafka, partitions take
 # turns: in the order of the request, or in one that the session rotates (KIP-74, KIP-227).
 PASSED_OVER_MAX = 20
@@ -63,8 +62,6 @@ class Consumer(Client):
         self._in_session: dict[Partition, int] = {}  # the positions that the broker knows
         self._ends: dict[Partition, int] = {}  # up to which the broker has said that it may read
         self._passed_over: dict[Partition, int] = {}
-        backlog_share = BACKLOG_SHARE if Setting.SMALL_FETCHES in self.settings else 0
-        self._fetches_at = time.monotonic() + backlog_share * shared.conditions.seconds
 
     def prepare(self) -> None:
         super().prepare()
@@ -85,7 +82,8 @@ class Consumer(Client):
 
     def poll(self) -> None:
         """Fetch once, and commit if it is time. Raises Stopped when the application has ended."""
-        has_more = bool(self.positions) and time.monotonic() > self._fetches_at and self._fetch()
+        has_begun = Setting.SMALL_FETCHES not in self.settings or self.shared.has_backlog
+        has_more = bool(self.positions) and has_begun and self._fetch()
         if time.monotonic() > self._commit_at:
             self.commit()
             self._commit_at = time.monotonic() + COMMIT_INTERVAL_S

@@ -38,6 +38,7 @@ BURSTS, MANY_BURSTS = 20, 120  # only an application's first producer may have m
 # Of requests in a burst. A broker remembers as many batches of an idempotent producer.
 IN_FLIGHT_MAX = 5
 IDLE_SHARE = 0.25  # of the workload's time
+BACKLOG_SHARE = 0.6  # of the first producer's bursts
 RECONNECTS = 3
 LARGE_EVERY, LARGE_VALUE_BYTES, LARGE_BATCH_RECORDS = 25, 200_000, 200  # the first in bursts
 ENDS_SHARE, COMMITS_SHARE = 0.7, 0.7  # of the bursts that end a transaction, and of those ends
@@ -101,10 +102,13 @@ class Producer(Client):
             if self.random.random() < ENDS_SHARE or is_old:
                 self._end_transaction()
             self.bursts_done += 1
+            if not self.number and self.bursts_done >= BACKLOG_SHARE * self.bursts:
+                self.shared.has_backlog = True
             due += (seconds - idle_s) / self.bursts * self.random.uniform(0.5, 1.5)
             if self.bursts_done == self.bursts // 2:
                 due = max(due, time.monotonic()) + idle_s
             self.shared.sleep(due - time.monotonic())
+        self.shared.has_backlog |= not self.number  # also if its time has run out
         self._end_transaction()
         self._await_earlier_requests()
 

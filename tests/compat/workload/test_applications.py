@@ -51,7 +51,7 @@ BUGS = {
         *("Fetch", "ADVANCES", [S.LARGE_RECORDS, S.SMALL_FETCHES], {"patience_s": 8}),
     ),
     plants.partitions_are_read_in_the_order_of_their_numbers: (
-        *("Fetch", "ADVANCES", [S.SMALL_FETCHES, S.MANY_WRITES], {"seconds": 3}),
+        *("Fetch", "ADVANCES", [S.SMALL_FETCHES, S.MANY_WRITES], {}),
     ),
     plants.committed_offsets_are_cached: (
         *("OffsetFetch", "COMMITS", [S.PERIODIC_COMMITS], UNTIL_IT_FAILS),
@@ -114,7 +114,7 @@ def test_a_planted_bug_breaks_its_invariant(with_plant, monkeypatch, bug):
     monkeypatch.setattr(clients, "LATE_S", inf)  # a busy machine would leave some not judged
     monkeypatch.setattr(clients, "HEARTBEAT_GAP_S", inf)
     api, kind, settings, times = BUGS[bug]
-    failure = failure_of(with_plant(api, bug), *settings, **times)
+    failure = failure_of(with_plant(api, bug), *settings, **{"patience_s": 60} | times)
     assert failure.kind.startswith(kind), failure.detail
 
 
