@@ -10,15 +10,16 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from kbroker.common.releases.release import NEWEST, find_release
+from kbroker.common.releases.release import find_release
 from kbroker.compat import login
 from kbroker.compat.marks import Mark, Needs, Sees
 from kbroker.compat.reports.circumstances import DENIALS, errors_met
 from kbroker.config.topic import group_keys, topic_keys
-from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION
+from kbroker.controller.features import KRAFT_VERSION
 
 from .predating import Novelties, may_have_old_coordinator, without_predated
 from .settings import (
+    FIXED_LEVELS,
     changed_levels,
     changed_settings,
     recorded_levels,
@@ -202,7 +203,7 @@ def _of_the_cluster(plan: RunPlan, target: Target, recording: Recording) -> Iter
         yield Doubt(Needs.TRANSACTION_LEVEL.value, TRANSACTIONS, prevents=True)
     if KRAFT_VERSION in changed:
         yield Doubt(f"assumes {KRAFT_VERSION} at level {theirs.get(KRAFT_VERSION, 0)}", QUORUM)
-    for name in (*changed, *(name for name in theirs if name not in target.features)):
-        # A broker without any features does not tell its levels.
-        if target.features and name in (METADATA_VERSION, *NEWEST.features):
-            yield Doubt(f"assumes {name} at level {theirs.get(name, 0)}", FEATURES)
+    # The experiment can give kbroker any other level, but cannot take a feature away from it.
+    lacked = [name for name in theirs if target.features and name not in target.features]
+    for name in (*(name for name in FIXED_LEVELS if name in changed), *lacked):
+        yield Doubt(f"assumes {name} at level {theirs.get(name, 0)}", FEATURES)

@@ -24,13 +24,13 @@ from kbroker.compat.kit.waiting import WaitTimeout, until
 from kbroker.compat.leftovers import FAILURES, Asker
 from kbroker.compat.raw import Connector
 from kbroker.compat.reports.results import Outcome, Run
-from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION
 from kbroker.local.interpreter import kbroker_command
 
 from .crashes import StartedRun
 from .excuses import may_be_excused, without_shared
 from .rounds import Rounds, RunEnded
 from .settings import (
+    FIXED_LEVELS,
     changed_levels,
     changed_settings,
     taken_by_kbroker,
@@ -70,7 +70,7 @@ def excuse_by_experiment(rounds: Rounds, plan: RunPlan) -> None:
     recording = read(recorded(release))
     changed = {k: v for k, v in changed_settings(target, recording).items() if v is not None}
     settings, levels = taken_by_kbroker(changed, release), changed_levels(target, recording)
-    for name in (METADATA_VERSION, KRAFT_VERSION):  # `assumptions.py` knows what they change
+    for name in FIXED_LEVELS:  # `assumptions.py` knows what they change
         levels.pop(name, None)
     _note(run, NOT_TAKEN.format("settings"), changed.keys() - settings)
     if not (settings or levels):

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.broker_values import broker_keys
 from kbroker.config.definition.key import BOOLEAN, DOUBLE, INT, LONG, SHORT
+from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION
 
 from .target import DEFAULT_SOURCE
 
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 
     from .target import Target
 
+FIXED_LEVELS = METADATA_VERSION, KRAFT_VERSION  # the features that a running kbroker cannot lower
 TEXTS = (
     *("broker.rack", "compression.type", "log.cleanup.policy", "log.message.timestamp.type"),
     *("group.consumer.assignors", "group.consumer.migration.policy"),

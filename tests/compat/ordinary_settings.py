@@ -14,6 +14,7 @@ class Ordinary:
     areas: str  # those that can see the settings, since a whole run for each set takes too long
     settings: dict
     levels: dict = field(default_factory=dict)
+    turned_off: tuple = ()  # the areas in which no planted bug can show
 
     def set_levels(self, broker):
         with Connector(None).connect(broker.host, broker.port) as raw:
@@ -67,5 +68,6 @@ ORDINARY = {
             **{"transaction.version": 0, "share.version": 0, "streams.version": 0},
             "eligible.leader.replicas.version": 0,
         },
+        turned_off=("transactions", "share-groups", "streams-groups"),
     ),
 }

@@ -118,6 +118,7 @@ def test_an_authorizer_excuses_only_the_apis_of_acls():
         ({"nodes": TWO_NODES}, "topics.more_partitions/CreatePartitions/v3"),
         ({"settings": {"compression.type": "gzip"}}, "produce.bad_batches/Produce/v13"),
         ({"features": LEVELS | {"transaction.version": 0}}, OPEN_TRANSACTIONS),
+        ({"features": LEVELS | {"share.version": 0}}, STEP("ApiVersions")),
     ],
 )
 def test_the_name_of_a_check_excuses_nothing(broker, name):
@@ -128,7 +129,6 @@ def test_the_name_of_a_check_excuses_nothing(broker, name):
     ("feature", "name"),
     [
         ("metadata.version", STEP("ApiVersions")),
-        ("transaction.version", STEP("ApiVersions")),
         ("kraft.version", STEP("DescribeQuorum")),
     ],
 )

@@ -55,7 +55,7 @@ def test_a_setting_does_not_excuse_a_bug(new_broker, tmp_path, settings, plant, 
 @pytest.mark.parametrize("name", ORDINARY)
 def test_ordinary_settings_hide_no_bug_of_their_areas(new_broker, tmp_path, name):
     ordinary = ORDINARY[name]
-    areas = ordinary.areas.split(",")
+    areas = [one for one in ordinary.areas.split(",") if one not in ordinary.turned_off]
     bugs = {one: BUGS[one] for one in TOGETHER if area_of_api(BUGS[one].apis[0]) in areas}
     plants = [(api, one.plant) for one in bugs.values() for api in one.apis]
 
@@ -68,7 +68,7 @@ def test_ordinary_settings_hide_no_bug_of_their_areas(new_broker, tmp_path, name
     with behind_proxy(set_up, plants, {}) as bootstrap:
         ordinary.set_levels(started[0])
         baseline = SUITE / "kbroker-baseline.toml"
-        ended = compat(tmp_path, bootstrap, "--baseline", baseline, "--area", ordinary.areas)
+        ended = compat(tmp_path, bootstrap, "--baseline", baseline, "--area", ",".join(areas))
     assert ended.status == 1, ended.out + ended.err
     said = [
         f"{one['title']}. {one['why']}" for one in ended.report["findings"] if not one["accepted"]
