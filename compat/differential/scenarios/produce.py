@@ -281,8 +281,10 @@ def limits(peer: Peer) -> None:
     strict = make_topic(
         peer,
         "strict",
+        1,
         message_timestamp_before_max_ms="600000",
         message_timestamp_after_max_ms="600000",
+        **AS_SENT,
     )
     for size in range(120, 150, 3):
         request = produce_request(small, batch(peer, b"x" * size), version=version)
