@@ -63,7 +63,9 @@ async def test_no_session_expires_while_there_is_no_coordinator(autojump_clock, 
 def results_of(flags, *scenarios, **options):
     pytest.importorskip("confluent_kafka")
     command = [*MEMBER, *flags.split()]
-    return drill(command, service=True, seed="seed.jsonl", only=scenarios, **options).drills[1:]
+    report = drill(command, service=True, seed="seed.jsonl", only=scenarios, **options)
+    assert report.drills[0].result == "ok", str(report)
+    return report.drills[1:]
 
 
 @pytest.mark.full
@@ -90,5 +92,6 @@ def test_a_correct_service_meets_the_faults_on_real_brokers_and_passes(folder, f
     ],
 )
 def test_a_service_that_ignores_the_error_fails_on_real_brokers(folder, name, rule):
-    (result,) = results_of("consumer careless", name, patience=3)
+    # The patience also limits the service's first start, which is slow on a busy machine.
+    (result,) = results_of("consumer careless", name, patience=10)
     assert [each.rule for each in result.findings if each.level == "error"] == [rule]
