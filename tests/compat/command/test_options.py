@@ -170,10 +170,10 @@ def test_a_raw_connection_renews_its_session_only_when_no_response_is_due(tmp_pa
 
 def test_the_repeating_command_has_the_login_and_the_options_that_add_checks():
     options = Namespace(
-        start=None, bootstrap="a:1", command_config="file", disposable=True, long=False
+        start=None, bootstrap="a:1", command_config="file", disposable=True, long=False, seed=7
     )
     assert " ".join(_repeating(options, find_release("4.3"))) == (
-        "kbroker compat --bootstrap a:1 --as 4.3 --command-config file --disposable"
+        "kbroker compat --bootstrap a:1 --as 4.3 --seed 7 --command-config file --disposable"
     )
 
 
