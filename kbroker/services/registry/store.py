@@ -243,7 +243,7 @@ async def share_ids(hub: Nodes, state: State) -> None:
     A node that fails only causes a warning if the topic or another node has the ids. Otherwise this
     raises ControlError, since the next id may be one that records already have.
     """
-    nodes, failures = await hub.running(), list[ControlError]()
+    nodes, failures = [*await hub.running()], []
     for node in nodes:
         try:
             state.count_ids(await node.ask(Calls.keep_schema_ids, last_ids=dict(state.last_ids)))
