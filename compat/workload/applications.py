@@ -75,6 +75,7 @@ class Failure:
     at: float = 0  # when it began
     is_timeout: bool = False
     is_of_slowness: bool = False
+    is_excused: bool = False  # whether it would break an invariant, if there were no other cause
     exchange: Difference = Difference(step="")  # noqa: RUF009 (it is frozen)
 
     @property
@@ -235,7 +236,7 @@ class Application(Client):
         if failure.invariant is None or is_timeless or late_at < failure.at - AFTERMATH_S:
             return failure
         why = f"the broker or this machine was late, which can explain that {failure.detail}"
-        return Failure(detail=f"{Obstacle.TOO_SLOW}: {why}", is_of_slowness=True)
+        return Failure(detail=f"{Obstacle.TOO_SLOW}: {why}", is_of_slowness=True, is_excused=True)
 
 
 def _failure(client: Client, error: BaseException) -> Failure:
@@ -246,11 +247,13 @@ def _failure(client: Client, error: BaseException) -> Failure:
     api, code = exchange.api or "a new connection", "".join(exchange.codes[1:])
     is_timeout = isinstance(error, TimeoutError | WaitTimeout)
     invariant: Invariant | None
+    is_excused = False
     if isinstance(error, NotServed | Unsafe | LoginFailed) or not exchange.api:
         invariant, detail = None, str(error)
     elif isinstance(error, AssertionError) and code:
         invariant = Invariant.MEMBERS if code in EXPULSIONS else Invariant.ACCEPTED
-        invariant = None if code in LEGITIMATE else invariant
+        if is_excused := code in LEGITIMATE:
+            invariant = None
         detail = f"{api} {'keeps getting' if is_timeout else 'gets'} {code}"
     elif is_timeout:
         invariant, detail = Invariant.RESPONSES, f"{api} times out"
@@ -262,9 +265,8 @@ def _failure(client: Client, error: BaseException) -> Failure:
     else:
         invariant, detail = Invariant.RESPONSES, f"the response to {api} is malformed: {error!r}"
     at = client.step_began if is_timeout else time.monotonic()
-    return Failure(
-        detail=detail, invariant=invariant, at=at, is_timeout=is_timeout, exchange=exchange
-    )
+    failure = Failure(detail=detail, invariant=invariant, at=at, exchange=exchange)
+    return replace(failure, is_timeout=is_timeout, is_excused=is_excused)
 
 
 def _last_exchange(client: Client) -> Difference:

@@ -68,9 +68,11 @@ def run_workload(conditions: Conditions, seed: int, search_deadline: float) -> C
         differences = [_difference(one, seed, len(trials), during) for one in findings]
         return replace(check, outcome=Outcome.DIFFERENT, differences=differences)
     if unjudged := [one for one in failures if one]:
-        obstacle = Obstacle.TOO_SLOW if unjudged[0].is_of_slowness else None
+        first = max(unjudged, key=lambda one: one.is_excused)
+        obstacle = Obstacle.TOO_SLOW if first.is_of_slowness else None
         which = f"in {len(unjudged)} of {len(trials)} applications; the others kept the invariants"
-        return replace(check, reason=f"{unjudged[0].detail} ({which})", obstacle=obstacle)
+        reason = f"{first.detail} ({which})"
+        return replace(check, reason=reason, obstacle=obstacle, is_excused=first.is_excused)
     return replace(check, outcome=Outcome.EQUAL)
 
 

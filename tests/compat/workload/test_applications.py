@@ -6,7 +6,8 @@ from math import inf
 import pytest
 
 from kbroker.compat import login
-from kbroker.compat.workload import clients
+from kbroker.compat.workload import clients, running
+from kbroker.compat.workload.applications import Failure
 from kbroker.compat.workload.settings import Setting as S
 from kbroker.testing import broker as own_broker
 from kbroker.testing import cluster
@@ -162,6 +163,7 @@ def test_a_member_that_expires_because_its_heartbeat_is_late_is_not_judged(with_
     failure = failure_of(with_plant("Heartbeat", delay_a_heartbeat), S.CLASSIC_GROUP, seconds=100)
     assert (failure.invariant, failure.is_of_slowness) == (None, True)
     assert "was late, which can explain that" in failure.detail
+    assert failure.is_excused
 
 
 def test_a_request_that_times_out_behind_writes_with_acks_0_is_not_judged(with_plant):
@@ -181,6 +183,17 @@ def test_an_error_that_a_cluster_in_trouble_gives_is_not_judged(with_plant):
 
     failure = failure_of(with_plant("Produce", lose_the_leader))
     assert (failure.invariant, failure.detail) == (None, "Produce gets NOT_LEADER_OR_FOLLOWER")
+    assert failure.is_excused
+
+
+@pytest.mark.parametrize("is_excused", [False, True])
+def test_an_excused_failure_is_a_difference_without_a_verdict(broker, monkeypatch, is_excused):
+    def run_application(conditions, settings, seed):
+        return Failure(detail="late", is_excused=is_excused and seed == "1 3")
+
+    monkeypatch.setattr(running, "run_application", run_application)
+    check = running.run_workload(conditions_at(broker.bootstrap), 1, inf)
+    assert (check.outcome, check.is_excused) == ("not judged", is_excused)
 
 
 def test_a_producer_that_cannot_send_half_of_its_writes_is_not_judged(with_plant):
