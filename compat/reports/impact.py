@@ -380,8 +380,13 @@ def _in_context(difference: Difference, field: Field) -> Cause | None:
         why = "Consumers take each record's own timestamp. Only tools that show batches read this."
         title = f"{api}: {name} differs in a batch's header"
         return Cause(Severity.DETAIL, title, why, f"{api}.header")
+    is_found = field.path.removesuffix(name) + "offset" not in (f.path for f in difference.fields)
+    if (api, name, field.actual) == ("ListOffsets", "timestamp", -1) and is_found:
+        title = "ListOffsets: a found record has no timestamp"
+        why = "Java's offsetsForTimes throws IllegalArgumentException (streamnative/kop#135)."
+        return Cause(Severity.CLIENTS, title, why, f"{api}.{name}", clients=("Java",))
     if Harmless.AMOUNT in difference.marks and isinstance(field.actual, list) and field.actual:
-        title = "Fetch: other amounts within the byte limits"
+        title = "Fetch: other amounts for the same byte limits"
         return Cause(Severity.DETAIL, title, _purpose(api), "Fetch.max_bytes")
     if (effect := unasked_assignment(difference, field)) is None:
         return None

@@ -161,6 +161,19 @@ def a_search_by_time_ends_too_early(call):
         result.offset -= asked.timestamp > 0 and result.offset > 0
 
 
+@bug("ListOffsets", "kop#135", CLIENTS, "ListOffsets: a found record has no timestamp")
+def a_search_by_time_returns_no_timestamp(call):
+    yield
+    for one in each(call.response, PARTITIONS):
+        one.timestamp = -1
+
+
+@bug("Fetch", "franz-go#1154", CLIENTS, "only the first partition of a fetch may exceed")
+def the_byte_limit_of_a_whole_fetch_is_ignored(call):
+    call.request.max_bytes = 2**31 - 1
+    yield
+
+
 @bug("OffsetForLeaderEpoch", "redpanda#11864", DATA, "OffsetForLeaderEpoch: end_offset")
 def a_future_epoch_has_an_end(call):
     for one in each(call.request, PARTITIONS):

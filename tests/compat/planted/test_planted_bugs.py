@@ -30,6 +30,10 @@ ALONE = {
     ),
     "a_fetch_without_records_has_null": ("fetch.offsets", "clients.transactions"),
     "a_write_with_acks_0_gets_a_response": ("produce.no_acks", "behaviour.produce_limits"),
+    "a_search_by_time_returns_no_timestamp": ("offsets.listed/ListOffsets/v7",),
+    "the_byte_limit_of_a_whole_fetch_is_ignored": (
+        "behaviour.fetch/test_only_the_first_partition_of_a_fetch_may_exceed_max_bytes",
+    ),
 }
 # These show only on an unusual request, or in one state. Each is planted alone too.
 RARE = {
