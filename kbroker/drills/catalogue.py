@@ -57,9 +57,6 @@ def _also_at_links(drill: NamedDrill) -> NamedDrill:
 
 
 BASELINE: Final = NamedDrill("baseline", "No fault is injected.", (), ())
-BACKLOG: Final = _named(
-    "backlog", "idle+backlog", "A hundred copies of the seed file come at once."
-)
 
 _NAMED: Final = (
     _named(
@@ -245,7 +242,7 @@ _NAMED: Final = (
         "idle+largest-record",
         "A valid record just fits its topic. A service that keeps exiting gets only a warning.",
     ),
-    BACKLOG,
+    _named("backlog", "idle+backlog", "A hundred copies of the seed file come at once."),
     _named(
         "quiet-topic",
         "idle+quiet-topic first.idle+quiet-topic first.idle+quiet-topic:skip=1 "

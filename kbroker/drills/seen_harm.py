@@ -46,6 +46,10 @@ class Doubt(StrEnum):
         "kbroker could not wait for the last results, because it was interrupted or a later step "
         "failed. To find out, run this scenario again with --only."
     )
+    STATE = (
+        "Only the first start of the service lacked these results. That is a loss, unless it keeps "
+        "state between starts. To find out, give --setup a command that removes all such state."
+    )
 
 
 @dataclass(frozen=True, slots=True)

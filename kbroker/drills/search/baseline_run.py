@@ -157,18 +157,9 @@ async def _attempt(
     final = replace(await _on_two_starts(runner, system, usage, differing), remarks=[remark])
     if final.verdict.errors:
         return final
-    options, verdict = system.options, final.verdict
-    harms = in_discarded(options, final.system.reference, discarded, _starts_afresh(options, usage))
-    return replace(final, verdict=replace(verdict, findings=[*harms, *verdict.findings]))
-
-
-def _starts_afresh(options: Options, usage: Usage | None) -> bool:
-    """Return True if a start of the services cannot know what an earlier start has processed."""
-    if options.setup or all(each.setup for each in options.services):
-        return True
-    is_watched = usage is not None and usage.is_seen and usage.has_all_files
-    has_store = any(each.links or each.results for each in options.services)
-    return usage is not None and is_watched and not (has_store or usage.files or usage.servers)
+    harms = in_discarded(system.options, final.system.reference, discarded)
+    verdict = replace(final.verdict, findings=[*harms, *final.verdict.findings])
+    return replace(final, verdict=verdict)
 
 
 async def _has_lost_in_second(

@@ -184,19 +184,11 @@ class Rounds:
         return found
 
     def _learn(self, pages: Iterable[Page]) -> None:
-        """Stop comparing the fields that have changed without any fault, if these rounds learn.
-
-        A field that depends on time stays changed, so the last copy of the input shows it. In the
-        other copies of a backlog, a change is the mark of a race, unless the field was constant.
-        """
-        if not self._learns:
-            return
-        results, pages = self._reference.expected_results, [*pages]
-        last = next((each for each in reversed(pages) if each.is_judged), None)
-        for page in pages:
+        """Stop comparing the fields that have changed without any fault, if these rounds learn."""
+        results = self._reference.expected_results
+        for page in pages if self._learns else ():
             own = results.differences_in(page, page.outputs)
-            may_be_time = page is last and (own.wrong or own.other_extra)
-            if may_be_time or (own.wrong and only_changes_constants(results.expected, own)):
+            if own.wrong or own.other_extra:
                 results.learn(page)
 
     def _with_harms(self, verdict: Verdict, own: Differences, doubt: Doubt | None) -> Verdict:

@@ -8,9 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.drills.catalogue import BACKLOG
 from kbroker.drills.faults.scenarios import Scenario
-from kbroker.drills.plan.planning import why_impossible
 from kbroker.drills.plan.waiting import Limits, limits_of
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.seen_harm import Doubt, outcome_of
@@ -127,11 +125,10 @@ class ScenarioRunner:
         """Run the input without faults, and stop comparing the fields that change by themselves.
 
         One round shows a field such as the current minute. A field that changes by chance may need
-        far more results than the search has seen, so backlogs follow while `may_be_chance`.
+        many, so further ones follow while `may_be_chance`. A backlog would give more results, but
+        a field that it corrupts would then pass for chance.
         """
-        deadline, backlog = trio.current_time() + CHANCE_S, BACKLOG.scenarios[0]
-        is_impossible = why_impossible(backlog, self._system.profile, has_cluster=False)
-        further = Scenario() if is_impossible else backlog
+        deadline = trio.current_time() + CHANCE_S
 
         def is_open() -> bool:
             return trio.current_time() < deadline and may_be_chance()
@@ -139,8 +136,8 @@ class ScenarioRunner:
         while True:
             async with self._start(Scenario(), is_thorough=True, learns=True) as rounds:
                 await rounds.run_round(Scenario())
-                while rounds.can_go_on and not rounds.is_full and is_open():
-                    await rounds.run_round(further, deadline)
+                while rounds.can_go_on and is_open():
+                    await rounds.run_round(Scenario())
             if not is_open():
                 return
 

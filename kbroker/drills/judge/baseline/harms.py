@@ -16,6 +16,7 @@ from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import NO_RESULT
 from kbroker.drills.own_findings import own_finding, worst_first
 from kbroker.drills.round_verdicts import Verdict
+from kbroker.drills.seen_harm import Doubt
 from kbroker.drills.wording import names_text
 
 if TYPE_CHECKING:
@@ -36,11 +37,6 @@ _SKIPS: Final = (
     f"unless the service drops them by design. {CANNOT_JUDGE}",
     "handle every polled record before its commit. If results are only late, raise --patience. If "
     "only the last one of each key counts, give its topic cleanup.policy=compact in the seed",
-)
-_MAY_BE_STATE: Final = (
-    "The first start of the service had no result for these records, and later starts had. That "
-    "is a loss, unless the service keeps state from one start to the next.",
-    "to find out, give --setup a command that removes that state",
 )
 _OVERWRITES: Final = (
     "One record's result takes the place of another's, as when a buffer is reused before its "
@@ -85,23 +81,29 @@ def losses(options: Options, run: BaselineRun, reference: Reference) -> Verdict 
 
 
 def in_discarded(
-    options: Options, reference: Reference, rounds: Sequence[BaselineRound], starts_afresh: bool
+    options: Options, reference: Reference, rounds: Sequence[BaselineRound]
 ) -> list[DrillFinding]:
     """Return the harm in rounds on one start, which have made way for rounds on fresh starts.
 
     State may give a later round other results, but explains no duplicate that breaks a promise.
-    It explains a loss in the first round only if a start may know of the earlier ones.
+    Whether it explains a loss in the first round, kbroker cannot tell.
     """
     expected_results, found = reference.expected_results, []
     for each in rounds:
         own = expected_results.differences_in(each.page, each.outputs)
-        if each is rounds[0] and each.is_committed and not (own.wrong or own.additional):
-            lost = [e for e in own.missing if expected_results.owner_in(each.page, e) is not None]
-            for loss in _findings(options, reference, each, Differences(missing=lost)):
-                doubtful = replace(with_cause(loss, *_MAY_BE_STATE), level="warning")
-                found.append(with_cause(loss, *_SKIPS) if starts_afresh else doubtful)
         copies = _findings(options, reference, each, Differences(duplicated=own.duplicated))
         found += [finding for finding in copies if finding.level == "error"]
+        present = {expected_results.owner_in(each.page, output) for output in each.outputs}
+        # A result that names no single record may be that of a batch.
+        may_be_merged = None in {expected_results.owner_in(each.page, e) for e in own.wrong}
+        if each is rounds[0] and each.is_committed and not may_be_merged:
+            known = present | {None}
+            lost = [e for e in own.missing if expected_results.owner_in(each.page, e) not in known]
+            found += [
+                replace(with_cause(loss, "", ""), level="warning", doubt=str(Doubt.STATE))
+                for loss in _findings(options, reference, each, Differences(missing=lost))
+                if loss.level == "error"
+            ]
     return sorted(found, key=worst_first)
 
 

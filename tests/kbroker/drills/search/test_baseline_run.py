@@ -14,10 +14,10 @@ from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.judge.inputs import BaselineRound
 from kbroker.drills.plan.fixed import fixed_part
 from kbroker.drills.plan.waiting import limits_of
-from kbroker.drills.run.services.resource_usage import Usage
 from kbroker.drills.search import baseline_run
 from kbroker.drills.search.baseline_run import BaselineRunner
 from kbroker.drills.seed.inputs import Template
+from kbroker.drills.seen_harm import Doubt
 from kbroker.harness.control.seed import Seed
 from tests.kbroker.drills.readers import OTHER, group
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted
@@ -203,22 +203,29 @@ async def test_a_loss_in_the_second_round_fails_unless_state_or_a_delay_explains
     assert ([each.rule for each in verdict.errors], len(rounds.kinds)) == (rules, len(counts))
 
 
-@pytest.mark.parametrize(("setup", "level"), [("clear", "error"), (None, "warning")])
-async def test_a_loss_in_the_first_round_fails_unless_state_of_an_earlier_start_may_explain_it(
-    rounds, setup, level
+@pytest.mark.parametrize("setup", ["clear", None])
+@pytest.mark.parametrize("has_totals", [False, True])
+async def test_a_loss_in_only_the_first_start_is_inconclusive_since_state_may_explain_it(
+    rounds, setup, has_totals
 ):
-    rounds.results_of = lambda _, values: map(record, values[len(rounds.kinds) == 1 :])
+    def results_of(_, values):
+        kept = values[len(rounds.kinds) == 1 :]
+        return [record({"id": e, "total": at * has_totals}) for at, e in enumerate(kept)]
+
+    rounds.results_of = results_of
     verdict, _ = await run(rounds, WITH_IDS, setup=setup)
-    assert [(each.rule, each.level) for each in verdict.findings] == [("lost", level)]
+    assert [(each.rule, each.doubt) for each in verdict.findings] == [("lost", Doubt.STATE)]
+    assert verdict.is_inconclusive
 
 
-@pytest.mark.parametrize(
-    ("changes", "is_afresh"),
-    [({}, True), ({"files": {"/seen.db"}}, False), ({"servers": {"port 5432"}}, False)],
-)
-def test_a_service_that_was_seen_to_use_no_file_and_no_server_starts_afresh(changes, is_afresh):
-    assert baseline_run._starts_afresh(options(), Usage(is_seen=True, **changes)) is is_afresh
-    assert not baseline_run._starts_afresh(options(), Usage(is_seen=False, **changes))
+async def test_records_that_only_the_first_round_has_merged_into_one_result_are_not_lost(rounds):
+    def results_of(_, values):
+        is_merged = len(rounds.kinds) == 1
+        return map(record, [" ".join(values[:2]), values[2]] if is_merged else values)
+
+    rounds.results_of = results_of
+    verdict, _ = await run(rounds, WITH_IDS)
+    assert (verdict.findings, len(rounds.kinds)) == ([], 4)
 
 
 @pytest.mark.parametrize("number", [1, 2])

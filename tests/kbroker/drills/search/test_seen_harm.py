@@ -166,39 +166,18 @@ async def test_only_a_field_that_does_not_depend_on_the_input_is_watched_for_lon
     world.books, world.results_of = Books(paid), paid
     change_once(world, lambda ids: paid(ids, **{field: 7}))
     assert failed(await world.run([FIRST])) == {FIRST: (0, None)}
-    assert (BACKLOG in world.faultless_starts[0]) == is_chance
+    assert (len(world.faultless_starts[0]) > 1) == is_chance
 
 
-def change_in_backlog(world, change):
-    """Let `change` give the results of one of the many copies of a backlog, but not of the last."""
-    run_round = world.driver.run_round
-
-    async def with_backlog(live, scenario, cut_s=None):
-        if str(scenario) == BACKLOG and BACKLOG not in live.names:
-            world.books.ledger = live.ledger
-            world.books.add(*change(world.books.open()[1]))
-        return await run_round(live, scenario)
-
-    world.driver.run_round = with_backlog
-
-
-@pytest.mark.parametrize(
-    ("change", "failures"),
-    [
-        pytest.param(lambda ids: paid(ids, state="slow"), set(), id="chance"),
-        pytest.param(lambda ids: paid(ids, total=7), {FIRST, BACKLOG}, id="a race"),
-        pytest.param(lambda ids: paid(ids)[1:], {FIRST, BACKLOG}, id="a loss"),
-    ],
-)
-async def test_a_backlog_shows_a_field_that_rarely_changes_and_its_own_harm_counts(
-    autojump_clock, world, change, failures
+async def test_a_constant_field_that_each_backlog_changes_is_not_taken_for_chance(
+    autojump_clock, world
 ):
-    world.books, world.results_of = Books(paid), paid
-    change_once(world, lambda ids: paid(ids, state="slow"))
-    change_in_backlog(world, change)
-    has_failed = bool(failed(await world.run([FIRST])))
-    left = {str(each.observed.scenario) for each in world.runner.harms if each.reason is None}
-    assert (left, has_failed) == (failures, bool(failures))
+    async def run_round(live, scenario, cut_s=None):
+        state = "failed" if scenario.backlog_copies else "paid"
+        return await world.run_round(live, scenario, results_of=lambda ids: paid(ids, state=state))
+
+    world.books, world.driver.run_round = Books(paid), run_round
+    assert BACKLOG in failed(await world.run([BACKLOG]))
 
 
 async def test_a_service_that_needs_a_start_for_each_round_gets_several_to_show_a_field_of_chance(
