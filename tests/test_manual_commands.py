@@ -145,8 +145,10 @@ def is_drill_or_scenario(name):
 
 
 def test_every_name_after_only_or_skip_and_every_scenario_is_a_drill():
-    # The benchmarks have an --only of their own, and `faults add --skip` takes a number.
-    some = {page: text for page, text in user_pages().items() if page != "docs/benchmarks.md"}
+    # The benchmarks have an --only of their own, and the compatibility suite a --skip.
+    # `faults add --skip` takes a number.
+    others = ("docs/benchmarks.md", "docs/compat.md")
+    some = {page: text for page, text in user_pages().items() if page not in others}
     name = r"(?:[a-z]+:(?![\w-]+=))?[a-z][\w.+@-]*\w(?::(?=`|$))?"
     lists = found_in(some, rf"--(?:only|skip)[ =]({name}(?:[, ]{name})*)")
     lists += found_in(some, r"\b(?:only|skip) ?= ?\[(.*?)\]")

@@ -12,7 +12,7 @@ from tests.compat.ordinary_settings import ORDINARY
 
 from .bugs import BUGS, PRODUCED, each, replace_error
 from .proxy import behind_proxy
-from .test_planted_bugs import TOGETHER
+from .selections import TOGETHER
 
 pytestmark = pytest.mark.slow
 
