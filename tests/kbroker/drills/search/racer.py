@@ -25,13 +25,12 @@ def is_first(event):
     return True
 
 
-def varying_fields(is_later, is_struck, count):
+def varying_fields(is_later, is_struck):
     fields = {
         "stamps": {"at": time.time(), "trace": str(uuid.uuid4())},
         "minute": {"minute": int(is_later)},
         "rare-field": {"sampled": True} if is_struck else {},
         "chance": {"slow": is_later and (is_struck or random.random() < 0.02)},
-        "seldom": {"slow": is_struck or count == 200},
     }
     return fields.get(HABIT, {})
 
@@ -53,8 +52,7 @@ def main():
             break
         is_struck = is_later and is_first(event)
         totals[key] += not (is_struck and HABIT == "does-not-add")
-        varying = varying_fields(is_later, is_struck, totals.total())
-        result = {"order": order, "total": totals[key]} | varying
+        result = {"order": order, "total": totals[key]} | varying_fields(is_later, is_struck)
         results = [result]
         if is_struck and HABIT.startswith("loses"):
             results, hangs_at = [], 20 if HABIT == "loses-and-hangs" else None

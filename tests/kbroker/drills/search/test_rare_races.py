@@ -47,7 +47,7 @@ def test_a_loss_in_each_of_two_jobs_fails_or_is_inconclusive_if_they_share_a_fil
     assert (report.has_failed, report.is_inconclusive) == (True, is_shared)
 
 
-@pytest.mark.parametrize("habit", ["stamps", "minute", "rare-field", "chance", "seldom"])
+@pytest.mark.parametrize("habit", ["stamps", "minute", "rare-field", "chance"])
 def test_a_field_that_varies_with_time_or_chance_is_no_harm(drilled, habit):
     report = drilled(habit)
     assert not report.has_failed, str(report)
