@@ -179,6 +179,7 @@ def test_jobs_that_would_disturb_each_other_run_in_separate_phases(
     (plan.folder / "plan").write_bytes(pickle.dumps(plan))
     monkeypatch.setattr(worker.os, "fork", lambda: 1)
     monkeypatch.setattr(worker.apache, "choose", id)
+    monkeypatch.setattr(worker.Limit, "default_s", worker.Limit.default_s)  # the worker lowers it
     monkeypatch.setattr(worker, "_side_by_side", side_by_side)
     monkeypatch.setattr("kbroker.compat.command.testing.with_tests", with_tests)
     worker.main(plan.folder)
