@@ -1,7 +1,5 @@
 """The SCRAM users and the ACLs that a run makes for itself on someone else's broker."""
 
-from __future__ import annotations
-
 import secrets
 from contextlib import suppress
 from typing import TYPE_CHECKING

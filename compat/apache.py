@@ -9,8 +9,6 @@ The jars come from Maven Central on first use (`mvn` and Java 17 or newer are ne
 the chosen release.
 """
 
-from __future__ import annotations
-
 import argparse
 import functools
 import hashlib

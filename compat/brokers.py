@@ -4,8 +4,6 @@
 All listen on 127.0.0.1 and keep their port over restarts.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import signal

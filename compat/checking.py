@@ -5,8 +5,6 @@ A test fails on an error, unless its marker `finds` allows it, as `--allow` woul
     @pytest.mark.finds("commit-past-end", because="it commits offsets without any records")
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import closing, contextmanager
 from http.client import HTTPConnection

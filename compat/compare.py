@@ -1,7 +1,5 @@
 """Compare two responses field by field."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The requests of which a broker has died, so that a run does not send them again."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

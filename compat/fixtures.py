@@ -4,8 +4,6 @@ That import also registers `plugin.py`, which has the options and markers. The f
 the plugin, since they would then apply to all other tests of a session too.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import itertools
 import os

@@ -6,8 +6,6 @@ transactional ids that it names carry the run's mark. So a new API is refused un
 `validate_only` excuses nothing, since the broker under test may ignore it.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from functools import cache

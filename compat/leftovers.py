@@ -4,8 +4,6 @@ That is its topics, its groups with their members and configs, and its open tran
 a login its ACLs and users. No API removes a transactional id: the broker expires it.
 """
 
-from __future__ import annotations
-
 import time
 from math import inf
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """A long-lived helper program that responds to each input line with one output line."""
 
-from __future__ import annotations
-
 import subprocess
 from typing import TYPE_CHECKING, Self, cast
 

@@ -4,8 +4,6 @@
 log in too. Without the variable, every connection is plain.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import time

@@ -4,8 +4,6 @@ A scenario has marks from `@scenario(marks=...)` or its module's MARKS, a step f
 and a test from `@pytest.mark.marked`. Reports print the texts, and nothing else reads them.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 

@@ -1,7 +1,5 @@
 """Shortens the wait of a preparation that only ever times out, since every test would repeat it."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Brings topics and coordinators to the one broker that raw requests go to, in a larger cluster."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING

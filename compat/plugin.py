@@ -3,8 +3,6 @@
 A session has it once, however many folders use it. `fixtures.py` registers it.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

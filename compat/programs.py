@@ -1,7 +1,5 @@
 """Command lines for the suite's modules that run as child processes."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -4,8 +4,6 @@ It retries nothing and hides nothing: what the broker answers is what a test see
 connection belongs to a `Connector`, so none can be opened without a decision about the guard.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 import struct

@@ -4,8 +4,6 @@ A check writes such a request for the version that it prefers. A broker that lac
 the nearest one that says the same, and the check gets the response in the form that it expects.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cache
 from typing import TYPE_CHECKING, Any

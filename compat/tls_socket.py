@@ -1,7 +1,5 @@
 """TLS for the clients of the tests: kbroker's for `RawClient`, and Python's for stock clients."""
 
-from __future__ import annotations
-
 import secrets
 import ssl
 import tempfile

@@ -1,7 +1,5 @@
 """Runs Apache Kafka's tools, most of them in one JVM, so that their classes are loaded once."""
 
-from __future__ import annotations
-
 import atexit
 import base64
 import functools

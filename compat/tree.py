@@ -3,8 +3,6 @@
 Records become what they say, batch by batch, so that a difference names the field that differs.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING
 

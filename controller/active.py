@@ -7,8 +7,6 @@ A decision on many entries takes several turns of the event loop. Nothing else i
 so it sees one state of the image. Its records are then appended and replayed in one turn.
 """
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 from typing import TYPE_CHECKING, Final

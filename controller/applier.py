@@ -4,10 +4,8 @@ The applier stops at the offset that the driver passes to `commit`. The driver d
 records are in the log.
 """
 
-from __future__ import annotations
-
 from collections import deque
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -25,7 +23,7 @@ if TYPE_CHECKING:
 
     from .raft.log import LogBatch, NewBatch, ReplicatedLog
 
-Listener: TypeAlias = "Callable[[ImageDelta, int, int], Awaitable[None] | None]"
+type Listener = Callable[[ImageDelta, int, int], Awaitable[None] | None]
 
 # The most committed batches in one delta. Any further batches go into later deltas.
 BATCHES_A_DELTA_MAX: Final = 1000

@@ -6,8 +6,6 @@ them into the log. Source: BootstrapMetadata, Formatter, QuorumController.handle
 ActivationRecordsGenerator.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType

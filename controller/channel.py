@@ -1,7 +1,5 @@
 """How a broker talks to the active controller: one call, wherever that controller is."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 if TYPE_CHECKING:

@@ -6,8 +6,6 @@ a broker's session. A live broker also closes its connections, when a slow contr
 requests time out, but its own address still accepts new ones.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

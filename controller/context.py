@@ -1,7 +1,5 @@
 """The contexts that the functions in `DECISIONS` receive along with a request."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 

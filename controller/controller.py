@@ -12,8 +12,6 @@ syncs of the disk. `run` ends by cancellation, or raises if the disk fails or th
 inconsistent. Whoever opened the log closes it afterwards.
 """
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 from typing import TYPE_CHECKING, Final, cast

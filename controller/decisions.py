@@ -12,8 +12,6 @@ A row names its API and its function, which is imported when the first such requ
 all of them and their messages would make a start slower.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple

@@ -9,8 +9,6 @@ Any failure other than a full disk propagates from `run`: a quorum node that can
 metadata is inconsistent, must not continue.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

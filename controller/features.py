@@ -3,8 +3,6 @@
 `kbroker.common.releases` defines the levels. Source: KIP-584, KIP-1022.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING, Final
 

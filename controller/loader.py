@@ -4,8 +4,6 @@ A snapshot up to offset 0 holds the voters and the bootstrap records. Of these o
 (see `bootstrap.py`). Source: KRaftControlRecordStateMachine, KafkaRaftClient.initialize.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 The active controller writes its own record. The others send it ControllerRegistration (key 70).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire.messages.controller_registration import (

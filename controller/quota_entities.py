@@ -3,8 +3,6 @@
 Source: ClientQuotaManager.DefaultQuotaCallback.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.security.principal import CONTROL, Principal

@@ -4,8 +4,6 @@ The first three are unsigned varints. Source: MetadataRecordSerde, AbstractApiMe
 record version belongs to which metadata.version is from MetadataVersion.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.wire.codec import decode, encode

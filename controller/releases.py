@@ -3,8 +3,6 @@
 `kbroker.common.releases` defines the levels. Source: MetadataVersion, Feature.defaultLevel.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ The leader's driver adds them to responses. A follower's driver validates them, 
 aside until it is complete.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """The settings of a controller; their names are Kafka's keys with `_` for `.`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ The records stand between the control records SnapshotHeader and SnapshotFooter 
 them on an empty image gives the image again.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 

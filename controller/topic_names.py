@@ -2,8 +2,6 @@
 org.apache.kafka.common.internals.Topic).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 CLUSTER_METADATA: Final = "__cluster_metadata"

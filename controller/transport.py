@@ -1,7 +1,5 @@
 """The interface through which a quorum node reaches the others."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:

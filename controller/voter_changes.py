@@ -3,8 +3,6 @@
 Source: AddVoterHandler, RemoveVoterHandler.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """A Kafka broker in Python, on Trio. Only `kbroker.testing` is public; all else is internal."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

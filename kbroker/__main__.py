@@ -1,7 +1,5 @@
 """`python -m kbroker` does the same as the command `kbroker`."""
 
-from __future__ import annotations
-
 import sys
 
 from kbroker.cli import main

@@ -18,8 +18,6 @@ Every pytest run in a virtual environment with kbroker loads this module. So it 
 they have only the older kind of hook wrapper, which must not raise.
 """
 
-from __future__ import annotations
-
 import inspect
 import os
 import sys

@@ -7,8 +7,6 @@ Descriptions and epilogs are plain text in paragraphs. Indented lines are code, 
 `examples:` may introduce. An underlined line is a heading, and `docs/ci.md` becomes a link.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """Renders the named drills and the faults for docs/drill-faults.md, from their definitions."""
 
-from __future__ import annotations
-
 from kbroker.drills.catalogue import NAMED
 from kbroker.drills.faults.definitions import FAULTS
 from kbroker.drills.faults.essentials import ESSENTIALS

@@ -1,7 +1,5 @@
 """Renders the lists of docs/found.md from the table of known bugs."""
 
-from __future__ import annotations
-
 import textwrap
 from typing import TYPE_CHECKING
 

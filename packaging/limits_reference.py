@@ -1,7 +1,5 @@
 """Renders the tables of limits in the user pages, from the constants that set the limits."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 `--check` writes nothing, and fails if a document differs from what the code says.
 """
 
-from __future__ import annotations
-
 import sys
 import tomllib
 from pathlib import Path

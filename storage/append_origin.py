@@ -1,7 +1,5 @@
 """Where an append comes from, which decides how much of it is checked (Kafka's AppendOrigin)."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 

@@ -3,8 +3,6 @@
 A subclass means the same to a client as its base, unless its own docstring names another error.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:

@@ -7,8 +7,6 @@ directories (Kafka's LocalLog and LogFileUtils).
 Stored data and other nodes are not trusted: their names become paths only through `checked_name`.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ A log reads `log.config` for each decision. A change replaces the whole object (
 Defaults are those of Kafka's LogConfig and ServerConfigs.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from .record.compression import DECOMPRESSED_BYTES_MAX

@@ -1,7 +1,5 @@
 """Settings and fixtures for all tests. No test measures time, so all pass on a busy machine."""
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

@@ -1,7 +1,5 @@
 """Reads the manual and the source files, for the tests that compare the two."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

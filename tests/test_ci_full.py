@@ -1,7 +1,5 @@
 """The scripts in `.ci` run what is named and report failures, and the mutants still apply."""
 
-from __future__ import annotations
-
 import builtins
 import os
 import re

@@ -1,7 +1,5 @@
 """The virtual time of the tests, which stands still while a worker thread is at work."""
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -1,7 +1,5 @@
 """The reference pages name everything that the code offers."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The pages on drills and mistakes agree with the code."""
 
-from __future__ import annotations
-
 import argparse
 import ast
 import re

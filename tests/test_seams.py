@@ -3,8 +3,6 @@
 Dependence on set order is checked by mypy (`tests/sim/set_order.py`).
 """
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 from typing import TYPE_CHECKING

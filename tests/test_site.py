@@ -1,7 +1,5 @@
 """The docs site builds without a warning, and shows the pages as GitHub does."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

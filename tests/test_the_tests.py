@@ -1,7 +1,5 @@
 """No test swallows its own assertions, imports another test module, or ignores its clock."""
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The tests detect a task that blocks the event loop, by computing or by waiting."""
 
-from __future__ import annotations
-
 import math
 import os
 import socket

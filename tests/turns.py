@@ -10,8 +10,6 @@ With KBROKER_TURNS=wall, 100 ms of wall time is also too long. That needs an idl
 The check is off on Windows, whose clock of CPU time has steps of 16 ms and counts virus scanners.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

@@ -1,7 +1,5 @@
 """One API of the protocol: key, versions, and its classes, imported when first asked for."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import TYPE_CHECKING
 

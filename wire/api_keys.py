@@ -2,8 +2,6 @@
 # No version of these is valid any more, so they are left out:
 # LeaderAndIsr (4), StopReplica (5), UpdateMetadata (6), ControlledShutdown (7).
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import TYPE_CHECKING, Final
 

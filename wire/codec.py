@@ -8,8 +8,6 @@ keeps them. `decode_in_steps` and `encode_in_steps` are generators, for messages
 caller must pause.
 """
 
-from __future__ import annotations
-
 import struct
 from functools import cache
 from typing import TYPE_CHECKING, Any, cast

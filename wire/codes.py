@@ -4,8 +4,6 @@ A field may hold a code without a name. Code that converts a field to one of the
 what happens then.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final
 

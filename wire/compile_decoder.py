@@ -6,8 +6,6 @@ struct.error or IndexError shows it, and the caller raises ProtocolError; the ge
 checks only slices, which would be shortened silently.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING, NoReturn
 

@@ -6,8 +6,6 @@ records are not copied, and stay separate chunks. An encoder that runs in steps 
 after PIECES_A_CHUNK pieces, so that no step joins or frees them all.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING, Final, NoReturn
 

@@ -4,8 +4,6 @@ Codes, names, retriability and default texts are those of the newest release tha
 (org.apache.kafka.common.protocol.Errors). Clients see all four.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 

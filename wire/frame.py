@@ -4,8 +4,6 @@ The version of a header follows from the API and its version. Flexible versions 
 section, but the response to ApiVersions has none: older clients must be able to read it (KIP-511).
 """
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Frees a large message in steps. Dropping its last reference would free all of it at once."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any
 

@@ -10,8 +10,6 @@ writes nothing and fails if a file differs. Definitions without valid versions a
 api_keys.py and otherwise left out.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -1,7 +1,5 @@
 """Limits on decoding one message. Only some releases of Kafka have them."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 

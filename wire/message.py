@@ -4,9 +4,7 @@ A generated class lists its fields once, as data (`FIELDS`). One class represent
 message; a codec writes the fields that its version has.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, ClassVar, Final, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, ClassVar, Final, Protocol
 
 
 class SizedRange(Protocol):
@@ -15,7 +13,7 @@ class SizedRange(Protocol):
     def __len__(self) -> int: ...
 
 
-Blob: TypeAlias = bytes | bytearray | memoryview | SizedRange
+type Blob = bytes | bytearray | memoryview | SizedRange
 
 # Stands for "not given" in constructors, where None would mean Kafka's null.
 UNSET: Final[Any] = object()

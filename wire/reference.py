@@ -3,8 +3,6 @@
 Tests compare the compiled codec (codec.py) with it. A broker does not use it.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING, cast
 

@@ -1,7 +1,5 @@
 """Record classes by record type, imported when they are first asked for."""
 
-from __future__ import annotations
-
 from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 An older release's definitions supply them. Only the generator imports this module.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Finds the error codes in a response of any API."""
 
-from __future__ import annotations
-
 from functools import cache
 from itertools import chain
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """Turns FIELDS, the compact data of a generated class, into typed values for the codecs."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING, Final, cast
 

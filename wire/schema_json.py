@@ -1,7 +1,5 @@
 """Kafka's JSON definitions as typed values, for the generator. No running broker imports it."""
 
-from __future__ import annotations
-
 import keyword
 import re
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A function's source text while it is generated, and the names that it may use."""
 
-from __future__ import annotations
-
 import struct
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """The tagged section of flexible versions (KIP-482): a count, then tag, size and value each."""
 
-from __future__ import annotations
-
 from . import varint
 from .errors import ProtocolError
 

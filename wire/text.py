@@ -3,8 +3,6 @@
 Clients in C and Go send any bytes that they are given, as in the metadata of an offset commit.
 """
 
-from __future__ import annotations
-
 import re
 
 from .errors import ProtocolError

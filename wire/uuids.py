@@ -1,7 +1,5 @@
 """Kafka's UUIDs: 16 bytes on the wire, 22 characters of unpadded base64url in text."""
 
-from __future__ import annotations
-
 from binascii import a2b_base64, b2a_base64
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Variable-length integers: 7 bits a byte, low bits first, as in Kafka's ByteUtils."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from .errors import ProtocolError

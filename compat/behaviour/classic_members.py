@@ -1,7 +1,5 @@
 """Members that use the classic protocol in a consumer group."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import group_requests

@@ -1,7 +1,5 @@
 """Create topics that are compacted quickly, wait for the cleaning, and read what remains."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

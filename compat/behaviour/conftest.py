@@ -1,7 +1,5 @@
 """Connections to the broker, and a group and transactional producers on it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Members of a consumer group (KIP-848), heartbeat by heartbeat."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

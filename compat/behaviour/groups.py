@@ -1,7 +1,5 @@
 """Send the requests that `group_requests` builds, in the versions that the tests prefer."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any
 

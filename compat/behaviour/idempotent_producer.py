@@ -1,7 +1,5 @@
 """An idempotent producer that sends raw requests."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.producers import ProducerState

@@ -1,7 +1,5 @@
 """A broker process with two log directories, and what tests ask about them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for

@@ -1,7 +1,5 @@
 """The API versions of the chosen release and of the broker, for tests that cover each of them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat import apache

@@ -4,8 +4,6 @@ Each function takes a connection and a new name, for its topic, group and transa
 returns what its test needs afterwards.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

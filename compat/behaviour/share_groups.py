@@ -1,7 +1,5 @@
 """Members of a share group (KIP-932) with their share sessions, request by request."""
 
-from __future__ import annotations
-
 import base64
 import uuid
 from dataclasses import dataclass, field

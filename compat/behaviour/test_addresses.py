@@ -1,7 +1,5 @@
 """A name that has an IPv4 and an IPv6 address is served on both."""
 
-from __future__ import annotations
-
 import socket
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """DescribeCluster, and authorized operations where there is no authorizer."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

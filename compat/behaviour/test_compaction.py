@@ -4,8 +4,6 @@ No API says whether or when a broker compacts. So a test is not judged while sup
 remain, unless one that must stay is missing. All topics are written first and share one wait.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

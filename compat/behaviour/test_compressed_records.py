@@ -4,8 +4,6 @@ That happens if a topic has a `compression.type`, and when compaction rewrites a
 parts of a framing on which a client depends are compared.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

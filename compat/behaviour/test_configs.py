@@ -1,7 +1,5 @@
 """DescribeConfigs and IncrementalAlterConfigs: every key, sources, synonyms, operations."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

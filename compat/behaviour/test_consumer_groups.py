@@ -3,8 +3,6 @@
 An assignment comes when the coordinator has made it, so members send heartbeats until it is there.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

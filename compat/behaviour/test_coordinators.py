@@ -1,7 +1,5 @@
 """FindCoordinator for transactions: at every version, and without effect on groups."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

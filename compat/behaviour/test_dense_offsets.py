@@ -1,7 +1,5 @@
 """Offsets are consecutive, and the log ends right after the last record."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Idempotent producers: the five-batch window, sequences and epochs."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

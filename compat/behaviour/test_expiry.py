@@ -1,7 +1,5 @@
 """Expiry of segments by size and time, and of the offsets of unused groups."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

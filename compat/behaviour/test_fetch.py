@@ -1,7 +1,5 @@
 """Fetch: whole batches, byte limits, waits, ranges and epochs (KIP-74, KIP-320)."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import TYPE_CHECKING

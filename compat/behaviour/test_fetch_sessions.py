@@ -1,7 +1,5 @@
 """Fetch sessions (KIP-227)."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import TYPE_CHECKING

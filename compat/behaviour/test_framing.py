@@ -1,7 +1,5 @@
 """Unsupported or malformed requests close the connection. Pipelined ones are served in order."""
 
-from __future__ import annotations
-
 import struct
 import time
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Members that disconnect, or whose LeaveGroup is queued behind a waiting JoinGroup."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import time

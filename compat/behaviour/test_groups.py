@@ -1,7 +1,5 @@
 """Classic groups, request by request: joins, syncs, heartbeats, leaves, static members."""
 
-from __future__ import annotations
-
 import threading
 import time
 from functools import partial

@@ -1,7 +1,5 @@
 """ApiVersions: the ranges that it lists, and its response to an unsupported version."""
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING
 

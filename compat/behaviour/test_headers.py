@@ -1,7 +1,5 @@
 """Request headers with and without tags, and the response header that never has them."""
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING
 

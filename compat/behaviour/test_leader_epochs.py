@@ -1,7 +1,5 @@
 """OffsetForLeaderEpoch, over a change of the leader epoch by a restart."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

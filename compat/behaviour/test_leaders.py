@@ -3,8 +3,6 @@
 These tests need a cluster of several brokers.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

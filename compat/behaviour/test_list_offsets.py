@@ -1,7 +1,5 @@
 """ListOffsets: timestamps inside compressed batches, special values, epochs, isolation."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

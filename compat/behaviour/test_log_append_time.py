@@ -1,7 +1,5 @@
 """LogAppendTime: the response and the stored batch carry the broker's time."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

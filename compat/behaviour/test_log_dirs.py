@@ -3,8 +3,6 @@
 The expected responses are Apache Kafka's.
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

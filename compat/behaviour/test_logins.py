@@ -4,8 +4,6 @@ These need the login of `kbroker compat`. A wrong password could get that user l
 tried only for a user that the run has created, or on a disposable broker.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """The markers that end a transaction: one in each of its partitions, and an offset each."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """OffsetCommit, OffsetFetch and OffsetDelete without members: metadata, errors, topic ids."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

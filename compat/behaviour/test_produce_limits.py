@@ -1,7 +1,5 @@
 """Produce requests that are refused: oversized, without a required key, corrupt, old formats."""
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Valid batches that neither Java's producer nor librdkafka would build, but other clients do."""
 
-from __future__ import annotations
-
 import gzip
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Read committed: the last stable offset, and the transactions that were aborted."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING
 

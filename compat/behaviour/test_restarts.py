@@ -4,8 +4,6 @@ A start may be slow, so all tests share one restart for each signal. `restarting
 first halves. If the broker keeps nothing, one test fails and the others are skipped.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 

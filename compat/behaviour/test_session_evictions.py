@@ -4,8 +4,6 @@
 the shards in turn. So a new session shares its shard with the eighth before it.
 """
 
-from __future__ import annotations
-
 import time
 from functools import partial
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Broker settings that clients' own test suites need."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

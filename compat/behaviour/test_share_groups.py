@@ -1,7 +1,5 @@
 """Share groups, request by request: assignments, acknowledgements, locks, delivery counts."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Broken records have the same fate as in Apache Kafka."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

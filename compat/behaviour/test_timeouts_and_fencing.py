@@ -1,7 +1,5 @@
 """Transactions that end unexpectedly: timeouts, fencing, and the versions of EndTxn."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

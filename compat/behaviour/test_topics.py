@@ -1,7 +1,5 @@
 """CreateTopics, CreatePartitions, DeleteTopics, Metadata and DescribeTopicPartitions."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Offsets committed in a transaction are pending until it ends, then applied or dropped."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

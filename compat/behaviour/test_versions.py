@@ -1,7 +1,5 @@
 """The advertised versions of common APIs get responses in their own formats."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

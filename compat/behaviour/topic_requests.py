@@ -1,7 +1,5 @@
 """Short forms of the requests that the behaviour tests share."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any

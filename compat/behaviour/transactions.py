@@ -1,7 +1,5 @@
 """A transactional producer, request by request."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.producers import (

@@ -1,7 +1,5 @@
 """aiokafka, each call in an event loop of its own."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

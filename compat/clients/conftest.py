@@ -1,7 +1,5 @@
 """The four stock clients, and a topic made with the tools of one of them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """The Java client of Apache Kafka, through our small program Courier (java/Courier.java)."""
 
-from __future__ import annotations
-
 import base64
 import subprocess
 import threading

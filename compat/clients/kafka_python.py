@@ -1,7 +1,5 @@
 """Drive kafka-python as a stock client."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import Any

@@ -1,7 +1,5 @@
 """librdkafka, through confluent-kafka."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition

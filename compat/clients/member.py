@@ -5,8 +5,6 @@ The process prints a line of JSON for each event: `assigned`, `revoked` and `los
 and `closed`.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import threading

@@ -6,8 +6,6 @@ MS is the session timeout. What happens comes out in lines of JSON (see compat/c
 The member commits after every poll and leaves the group on SIGTERM.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

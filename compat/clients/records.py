@@ -1,7 +1,5 @@
 """Records and a client interface that do not depend on any client library."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """aiokafka's admin client."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """kafka-python's admin client."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

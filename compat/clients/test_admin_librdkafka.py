@@ -3,8 +3,6 @@
 # confluent-kafka re-exports its admin types without saying so.
 # mypy: disable-error-code="attr-defined, no-untyped-call"
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Every codec, written by each client and read by every other, with records of every shape."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

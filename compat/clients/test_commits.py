@@ -1,7 +1,5 @@
 """Committed positions: both ways to commit, metadata, one client's commit read by every other."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Consumer groups whose members come and go, with every assignor of every client."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Consumers that join while their group is loading wait, and resume at its offsets."""
 
-from __future__ import annotations
-
 import random
 import time
 from typing import TYPE_CHECKING, Protocol

@@ -1,7 +1,5 @@
 """Idempotent producers that send while the broker stops, dies and starts: no gap, no duplicate."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

@@ -1,7 +1,5 @@
 """Apache Kafka's own command-line tools, each against the broker."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A million records, counted and compared in order, written by one fast client and read by both."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

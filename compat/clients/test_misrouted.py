@@ -4,8 +4,6 @@ Java's client names the expected broker on every connection to one that it knows
 that is refused, it starts again at its bootstrap address.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from contextlib import suppress

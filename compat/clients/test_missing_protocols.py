@@ -1,7 +1,5 @@
 """Clients of the newer group protocols fail on release 3.9 as they do on Apache Kafka 3.9.1."""
 
-from __future__ import annotations
-
 import logging
 import subprocess
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Seeks, offsets by timestamp, beginning and end, and both kinds of timestamps."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Java's share consumer, and Kafka's tools for share groups."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Stock clients read committed transactions and skip aborted ones."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

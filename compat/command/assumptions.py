@@ -5,8 +5,6 @@ is otherwise, the checks that would see it are not judged. A doubt applies to a 
 marks, and to a step also by its API. `experiment.py` finds out what other settings change.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 

@@ -5,8 +5,6 @@ way run again one at a time, and the one that crashes it again is reported. Its 
 sent again. The tests that restart the broker have the last round to themselves.
 """
 
-from __future__ import annotations
-
 import re
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Takes the differences that kbroker shows too, with the broker's settings, out of a check."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from functools import cache

@@ -4,8 +4,6 @@ The checks that differ run again on a local kbroker, which listens on loopback, 
 the run's temporary folder, and ends with the run. It gets neither the login nor the environment.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """Keep a broker from being blamed for what the protocol leaves open, or for the suite's habits."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

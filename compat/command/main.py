@@ -1,7 +1,5 @@
 """Runs `kbroker compat`: checks the options, has the rounds run, and reports."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 import time

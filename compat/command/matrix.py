@@ -1,7 +1,5 @@
 """Gives a pytest session with `--bootstrap` or `--matrix` the report of `kbroker compat`."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Collects what the broker of `--start` prints, without passwords, and tells when it did so."""
 
-from __future__ import annotations
-
 import os
 import re
 import tempfile

@@ -3,8 +3,6 @@
 Both travel as files in a private folder. Any process appends an event with one write.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import time

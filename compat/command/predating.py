@@ -4,8 +4,6 @@ A broker's age is known only from the API versions that it advertises. One that 
 versions predates nothing.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

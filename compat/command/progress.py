@@ -1,7 +1,5 @@
 """Shows a run's progress on standard error: a bar at a terminal, and plain lines elsewhere."""
 
-from __future__ import annotations
-
 import sys
 import time
 from contextlib import contextmanager

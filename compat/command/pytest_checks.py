@@ -1,7 +1,5 @@
 """Turn the tests of behaviour/ and clients/ into checks, as pytest runs them."""
 
-from __future__ import annotations
-
 import re
 import time
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The guard hides foreign names from raw responses. This is for what stock clients put in messages.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Replays the recorded scenarios on the broker, and offers them as jobs."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from functools import partial

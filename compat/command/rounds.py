@@ -3,8 +3,6 @@
 A run has one round, unless `--start` lets it go on with a new broker process.
 """
 
-from __future__ import annotations
-
 import signal
 import sys
 import time

@@ -1,7 +1,5 @@
 """Turn a scenario's recorded and replayed transcripts into checks, one for each API version."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import dataclass, replace

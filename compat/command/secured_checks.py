@@ -4,8 +4,6 @@ They were recorded with fixed users, and also at a controller. Here the run's lo
 administrator, and the other users are SCRAM users that it creates.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

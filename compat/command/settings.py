@@ -4,8 +4,6 @@ The values come from someone else's broker. So a local kbroker gets only numbers
 listed words, and never an address, a path, a class, a secret or a setting of the quorum.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Tells a slow broker or machine from a wrong broker, so that slowness is no difference."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING

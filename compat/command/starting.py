@@ -1,7 +1,5 @@
 """The broker of `--start`: a shell command in a session of its own, which alone gets signals."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Starts the worker, gathers its checks, and ends it when the run must stop."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import signal

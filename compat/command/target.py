@@ -1,7 +1,5 @@
 """What the broker under test says about itself before the run, and how to connect to it."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Collects the tests of behaviour/ and clients/ with pytest, and offers them as jobs."""
 
-from __future__ import annotations
-
 import signal
 import time
 from functools import partial

@@ -1,7 +1,5 @@
 """Notices a broker that has stopped answering, so that the run ends and says why."""
 
-from __future__ import annotations
-
 import ssl
 import threading
 import time

@@ -4,8 +4,6 @@ It loads the recording and collects the tests once, and then forks, since most c
 a process group, which the command kills to end the run, and which ends when the command does.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 import pickle

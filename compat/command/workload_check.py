@@ -1,7 +1,5 @@
 """Offers the workload as a job."""
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ A choice matches steps, fields and both values by patterns, so that it hides no 
 applies when the first broker responds as Kafka does and the second as kbroker.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Classic groups for scenarios: a member that does what clients do, and waits for a group."""
 
-from __future__ import annotations
-
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 

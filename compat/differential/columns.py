@@ -4,8 +4,6 @@ A column is [values, references]: its distinct values in order of appearance, an
 it has the next new value, or else the number of an earlier one, from 1.
 """
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Requests that describe and alter configs, for scenarios."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.topic_requests import make_topic

@@ -1,7 +1,5 @@
 """Consumer groups of KIP-848 for scenarios: each method is a step that is compared."""
 
-from __future__ import annotations
-
 from functools import wraps
 from typing import TYPE_CHECKING, Any
 

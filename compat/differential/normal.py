@@ -4,8 +4,6 @@ Every rule gives its reason. Generated values, such as ids, become names in orde
 that the comparison still sees whether two responses refer to the same thing.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections import Counter

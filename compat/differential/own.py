@@ -1,7 +1,5 @@
 """Start a temporary Apache Kafka to record its responses."""
 
-from __future__ import annotations
-
 import tempfile
 from contextlib import contextmanager
 from pathlib import Path

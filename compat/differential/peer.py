@@ -4,8 +4,6 @@ Both runs of a scenario must take the same steps, which are matched by name, API
 steps may share all three. A closed connection and silence are outcomes too.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Topics with chosen replicas on three brokers, of which scenarios talk to broker 1."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 

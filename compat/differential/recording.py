@@ -16,8 +16,6 @@ the columns. Format 1 is still read: one line, with "steps" instead of "columns"
 Requests and answers are fields by name, as `tree.py` makes them.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime

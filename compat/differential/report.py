@@ -1,7 +1,5 @@
 """Format the result of a comparison for a terminal."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from typing import TYPE_CHECKING

@@ -5,8 +5,6 @@ that begin with "theirs". A request is a dict for `secured.build`, sent at every
 or from its "since" on.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.wire.api_keys import ApiKey

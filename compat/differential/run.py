@@ -1,7 +1,5 @@
 """Compare the outcome of each step on two sides: two brokers, or a recording and a broker."""
 
-from __future__ import annotations
-
 import secrets
 import time
 from dataclasses import dataclass, field, replace

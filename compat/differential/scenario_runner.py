@@ -1,7 +1,5 @@
 """Run scenarios on brokers, and record the outcome of each step."""
 
-from __future__ import annotations
-
 import threading
 import time
 import traceback

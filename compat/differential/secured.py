@@ -7,8 +7,6 @@ Under `kbroker compat`, the run's login is the super user, and the others are ne
 same listener.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Share groups for scenarios: the methods that take a `step` are compared."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.wire.messages import alter_share_group_offsets as alteration

@@ -1,7 +1,5 @@
 """Streams groups for scenarios: each method is a step that is compared."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.kit.group_requests import REBALANCE_MS

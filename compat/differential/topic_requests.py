@@ -1,7 +1,5 @@
 """The requests that scenarios share, in their shortest form, and the topics they work on."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.kit import batches, request_for

@@ -1,7 +1,5 @@
 """Transactional producers, as scenarios drive them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.producers import TransactionalState

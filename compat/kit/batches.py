@@ -1,7 +1,5 @@
 """Build record batches."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.common.clock import SystemClock

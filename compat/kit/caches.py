@@ -1,7 +1,5 @@
 """Folders that are filled once, for all processes that need them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.system.files import lock_for_descriptor

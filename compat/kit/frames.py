@@ -3,8 +3,6 @@
 A frame is a header and a body. On a connection, its size precedes it.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING
 

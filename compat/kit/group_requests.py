@@ -3,8 +3,6 @@
 Nothing here does I/O. Tests and scenarios send them in their own ways.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Protocol
 
 from kbroker.wire.messages.heartbeat import HeartbeatRequest

@@ -1,7 +1,5 @@
 """LZ4 frames with any options, built without the package lz4, which not every Python has."""
 
-from __future__ import annotations
-
 import struct
 
 import cramjam

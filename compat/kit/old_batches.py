@@ -1,7 +1,5 @@
 """Build batches of formats 0 and 1. The builder is for tests and shares nothing with the reader."""
 
-from __future__ import annotations
-
 import struct
 import zlib
 from typing import NamedTuple

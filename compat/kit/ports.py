@@ -1,7 +1,5 @@
 """Find free ports on loopback, for servers that must be told their port."""
 
-from __future__ import annotations
-
 import atexit
 import errno
 import functools

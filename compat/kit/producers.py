@@ -4,8 +4,6 @@ Nothing here does I/O. A subclass sends the requests in the way that its tests n
 connection, as the recorded steps of a scenario, or on the simulated network.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest

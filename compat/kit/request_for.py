@@ -4,8 +4,6 @@ Use the module's name: `request_for.fetch("t", 0)`. In each function, `fields` a
 of the request itself. Where a test needs several topics, it builds the request by hand.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.wire.messages import alter_partition_reassignments as _reassignments

@@ -3,8 +3,6 @@
 `explain` is the text of the failure, or a function that returns what to show at that moment.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from typing import TYPE_CHECKING

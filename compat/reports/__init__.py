@@ -1,7 +1,5 @@
 """What `kbroker compat` tells its user: a summary, report files and the exit status."""
 
-from __future__ import annotations
-
 import json
 import sys
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """The areas by which checks are selected and counted."""
 
-from __future__ import annotations
-
 import re
 
 AREAS = {

@@ -4,8 +4,6 @@ A difference is accepted if each of its fields stands in an entry that lists its
 fields are named without anything that changes between runs.
 """
 
-from __future__ import annotations
-
 import glob
 import json
 import re

@@ -1,7 +1,5 @@
 """Finds what else in a request or response decides how much a differing field matters."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """The report as JSON data, from which every other form is made. compat/README.md describes it."""
 
-from __future__ import annotations
-
 import json
 import math
 import shlex

@@ -1,7 +1,5 @@
 """Group the differences of a run by cause, and rank the groups."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -5,8 +5,6 @@ symptom looks like. The passes of `grouped` then replace it where there is evide
 bug. They read APIs, fields, error codes and marks, and never a title or a failure's text.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from dataclasses import dataclass, replace

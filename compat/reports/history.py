@@ -1,7 +1,5 @@
 """Finds the earlier requests of a scenario or test that made the state which a request meets."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

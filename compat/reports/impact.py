@@ -3,8 +3,6 @@
 The sentences are in `impact.toml`. Titles and sentences are only printed: nothing decides by them.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from enum import IntEnum

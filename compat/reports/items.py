@@ -3,8 +3,6 @@
 A test names the items that it checks with `@pytest.mark.item(5)`.
 """
 
-from __future__ import annotations
-
 CLIENTS = ("kafka-python", "aiokafka", "librdkafka", "java")
 ITEMS = {
     1: "ApiVersions of an unknown version gets a response in version 0, on an open connection",

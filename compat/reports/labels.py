@@ -4,8 +4,6 @@ The JSON report and baselines keep the placeholders, since programs match them. 
 never get the same words, so values that differ still read differently.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

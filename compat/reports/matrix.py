@@ -3,8 +3,6 @@
 `pytest compat --matrix` adds it to the document. compat/README.md describes its keys.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import groupby
 from typing import TYPE_CHECKING, Any

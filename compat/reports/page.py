@@ -1,7 +1,5 @@
 """Formats a report's tables and findings as self-contained HTML or as Markdown."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Writes a baseline: one entry for each new cause, with patterns where a list would be long."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from dataclasses import replace

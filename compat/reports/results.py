@@ -10,8 +10,6 @@ A check is the workload, a test, or the steps of one scenario that use one versi
 `reports.conclude` prints and writes a finished run and returns the exit status.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Which stock clients send a request, if any does. The facts are in `impact.toml`."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Reads the tables of `impact.toml`."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from functools import cache, lru_cache

@@ -1,7 +1,5 @@
 """The report as text: the summary for a terminal, and JUnit XML."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Runs one application, and decides whether the broker is to blame for what goes wrong in it."""
 
-from __future__ import annotations
-
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace

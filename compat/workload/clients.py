@@ -1,7 +1,5 @@
 """What an application's clients share: its topics, its connections, and how late they have been."""
 
-from __future__ import annotations
-
 import select
 import threading
 import time

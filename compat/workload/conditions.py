@@ -1,7 +1,5 @@
 """Fits the workload to what a broker advertises, and to the limits that it is configured with."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """A consumer of the workload, which fetches and commits. `members.py` adds the groups."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

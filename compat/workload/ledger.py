@@ -3,8 +3,6 @@
 Every method raises Broken if what it is told contradicts an invariant. Threads share a ledger.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import Counter, defaultdict
 from dataclasses import dataclass

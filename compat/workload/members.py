@@ -3,8 +3,6 @@
 Members 0 and 1 stay, and 1 may be slow to give up its partitions. Member 2 comes and goes.
 """
 
-from __future__ import annotations
-
 import time
 import uuid
 from math import inf

@@ -1,7 +1,5 @@
 """A producer of the workload, which writes in bursts to all partitions of its application."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from itertools import batched

@@ -1,7 +1,5 @@
 """Runs the applications of a seed, and searches for the fewest settings that a failure needs."""
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor

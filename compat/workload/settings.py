@@ -1,7 +1,5 @@
 """The settings of an application, and how they are drawn so that every pair of values occurs."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from itertools import combinations, product
 from math import prod

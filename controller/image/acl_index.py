@@ -1,7 +1,5 @@
 """The ACL records of a metadata image, by id and by resource pattern and principal."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, ValuesView
 from typing import TYPE_CHECKING

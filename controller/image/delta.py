@@ -4,8 +4,6 @@ A delta names the things that changed; the image has their new values. It is Kaf
 reduced to names.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ committed records. Records of features that are not built are kept, so that our 
 Source: org.apache.kafka.image.*, ReplicationControlManager.replay, PartitionRegistration.merge.
 """
 
-from __future__ import annotations
-
 from copy import copy
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """The parts of a MetadataImage: topics, partitions, brokers and controllers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Final, NamedTuple

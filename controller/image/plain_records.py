@@ -4,10 +4,8 @@ These are ACLs, SCRAM credentials, client quotas, delegation tokens and the stat
 migration.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, fields
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from .acl_index import AclIndex
 
@@ -17,7 +15,7 @@ if TYPE_CHECKING:
     from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord
     from kbroker.wire.records.zk_migration_state_record import ZkMigrationStateRecord
 
-QuotaKey: TypeAlias = "tuple[tuple[tuple[str, str | None], ...], str]"
+type QuotaKey = tuple[tuple[tuple[str, str | None], ...], str]
 
 
 @dataclass(slots=True)

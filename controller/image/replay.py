@@ -8,8 +8,6 @@ This module and `metadata_image.py` import each other because `MetadataImage.rep
 functions, and they name the image as the type of their argument.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.controller.features import KRAFT_VERSION

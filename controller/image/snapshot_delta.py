@@ -1,7 +1,5 @@
 """Computes the delta between an image and the snapshot that replaces it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire.codes import ResourceType

@@ -1,7 +1,5 @@
 """Converts parts of an image to the records that recreate them on replay."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE

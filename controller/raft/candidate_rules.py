@@ -3,8 +3,6 @@
 Source: KafkaRaftClient, QuorumState; KIP-996.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .quorum import is_lost, is_won

@@ -3,8 +3,6 @@
 Source: org.apache.kafka.common.record.ControlRecordType and ControlRecordUtils.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import TYPE_CHECKING, Final
 

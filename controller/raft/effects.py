@@ -1,9 +1,7 @@
 """Events that go into RaftNode.step, and the effects that come out of it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -90,7 +88,7 @@ class Resign(NamedTuple):
     """Give up leadership, to stop this node without a gap."""
 
 
-Event: TypeAlias = (
+type Event = (
     Tick
     | Append
     | ChangeMembership

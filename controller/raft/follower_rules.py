@@ -5,8 +5,6 @@ Its records are durable before it fetches from behind them.
 Source: KafkaRaftClient.handleFetchResponse, handleFetchSnapshotResponse.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .effects import SnapshotChunk

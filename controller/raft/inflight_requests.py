@@ -4,8 +4,6 @@ At most one request of each type is in flight to each node. Its response carries
 response with any other token is late or a duplicate, and is dropped. Source: RequestManager.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from .roles import NEVER

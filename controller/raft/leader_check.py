@@ -9,8 +9,6 @@ although the records do not. So an observer fetches its own last batch again on 
 and the driver compares the two.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from .log import LostMetadata

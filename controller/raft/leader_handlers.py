@@ -6,8 +6,6 @@ it waits in the purgatory.
 Source: KafkaRaftClient.tryCompleteFetchRequest, ReplicatedLog.validateOffsetAndEpoch.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .messages import FetchReply, FetchSnapshotReply, Refusal, UpdateVoterReply, known_by

@@ -3,8 +3,6 @@
 It counts its own log only as far as it is flushed. Source: LeaderState, KafkaRaftClient.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .control import leader_change_batch, quorum_batch

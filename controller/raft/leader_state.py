@@ -3,8 +3,6 @@
 Source: LeaderState.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .quorum import Tracker

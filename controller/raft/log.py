@@ -3,8 +3,6 @@
 Source: org.apache.kafka.raft.ReplicatedLog, LeaderEpochFileCache.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 

@@ -3,8 +3,6 @@
 The three change only here, together with the effects that make the driver change the real log.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .voters import QuorumRecords

@@ -5,10 +5,8 @@ UpdateRaftVoter (82). Each reply says which epoch the answering node is in and w
 knows. From that, a node that is behind learns of both, and where to find the leader.
 """
 
-from __future__ import annotations
-
 from enum import Enum
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from .log import LogPosition
 from .roles import Candidate, Follower, Leader, Prospective, Resigned, Unattached
@@ -184,8 +182,8 @@ class FetchSnapshotReply(NamedTuple):
     data: bytes = b""
 
 
-Request: TypeAlias = Vote | BeginQuorumEpoch | EndQuorumEpoch | UpdateVoter | Fetch | FetchSnapshot
-Reply: TypeAlias = (
+type Request = Vote | BeginQuorumEpoch | EndQuorumEpoch | UpdateVoter | Fetch | FetchSnapshot
+type Reply = (
     VoteReply
     | BeginQuorumEpochReply
     | EndQuorumEpochReply

@@ -12,8 +12,6 @@ Sources: KafkaRaftClient, QuorumState and LeaderState of 4.x. Not here: the enco
 connections (transport).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, assert_never
 
 from .candidate_rules import CandidateRules

@@ -5,8 +5,6 @@ After every step, the node sends any request that its role needs and that is not
 never come. Source: KafkaRaftClient.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .effects import Ask

@@ -3,8 +3,6 @@
 A single voter needs none of this, so the module is imported when a node first has peers.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .effects import Answer

@@ -3,8 +3,6 @@
 Source: KafkaRaftClient's fetch purgatory.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from .effects import Answer

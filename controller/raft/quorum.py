@@ -3,8 +3,6 @@
 Source: LeaderState (maybeUpdateHighWatermark, checkQuorum), EpochElection.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 Any response tells a lagging node of the newer epoch and its leader. Source: KafkaRaftClient.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .inflight_requests import ANYBODY

@@ -4,8 +4,6 @@ Every transition is checked against `MOVES`, and stored if it must survive a cra
 decide which transition to make. Source: QuorumState.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from .roles import (

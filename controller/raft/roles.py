@@ -6,9 +6,7 @@ stores the state that must survive a crash.
 Source: org.apache.kafka.raft.QuorumState and ElectionState of 4.x, with pre-vote (KIP-996).
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from .voters import Endpoints, ReplicaKey
@@ -106,7 +104,7 @@ class Resigned(NamedTuple):
     unacknowledged: frozenset[int] = frozenset()
 
 
-Role: TypeAlias = Unattached | Prospective | Candidate | Leader | Follower | Resigned
+type Role = Unattached | Prospective | Candidate | Leader | Follower | Resigned
 
 # Which role may follow which. Moves to a higher epoch lead to Unattached or Follower; a role may
 # also replace itself.

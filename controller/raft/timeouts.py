@@ -5,8 +5,6 @@ Every random delay is drawn here.
 Source: QuorumState, KafkaRaftClient.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from .roles import TURNS_A_TIMEOUT

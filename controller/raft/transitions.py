@@ -3,8 +3,6 @@
 Source: QuorumState.initialize, KafkaRaftClient.maybeTransition.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .roles import Candidate, Follower, Leader, Prospective, Resigned, Unattached

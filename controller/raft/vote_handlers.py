@@ -3,8 +3,6 @@
 A vote is stored before it is sent, because it is part of the role. Source: KafkaRaftClient.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .messages import (

@@ -3,8 +3,6 @@
 A voter view only reads. The membership changes with the log (`LogState`).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .voters import Voter, endpoint_of

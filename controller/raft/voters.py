@@ -1,8 +1,6 @@
 """The voters of the quorum. Source: org.apache.kafka.raft.VoterSet, ReplicaKey (KIP-853)."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -30,7 +28,7 @@ class Endpoint(NamedTuple):
     port: int
 
 
-Endpoints: TypeAlias = tuple[tuple[str, Endpoint], ...]
+type Endpoints = tuple[tuple[str, Endpoint], ...]
 """A node's listeners, by name."""
 
 

@@ -1,7 +1,5 @@
 """BeginQuorumEpoch (53). Version 1 names directories and endpoints."""
 
-from __future__ import annotations
-
 from kbroker.controller.raft.messages import BeginQuorumEpoch, BeginQuorumEpochReply
 from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.wire.messages.begin_quorum_epoch import (

@@ -3,8 +3,6 @@
 The quorum has one partition of one topic, although the schemas allow more.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, Protocol
 
 from kbroker.controller.raft.messages import Known, Refusal

@@ -1,7 +1,5 @@
 """EndQuorumEpoch (54). Version 1 names the successors' directories, and endpoints."""
 
-from __future__ import annotations
-
 from kbroker.controller.raft.messages import EndQuorumEpoch, EndQuorumEpochReply
 from kbroker.controller.raft.voters import ReplicaKey
 from kbroker.controller.topic_names import CLUSTER_METADATA

@@ -4,8 +4,6 @@ Version 12 adds the last fetched epoch, 17 the replica's directory, and 18 its h
 (KIP-1166).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from kbroker.controller.raft.log import LogPosition, SnapshotId

@@ -1,7 +1,5 @@
 """FetchSnapshot (59). Version 1 names the replica's directory, and endpoints."""
 
-from __future__ import annotations
-
 from kbroker.controller.raft.log import SnapshotId
 from kbroker.controller.raft.messages import FetchSnapshot, FetchSnapshotReply
 from kbroker.controller.topic_names import CLUSTER_METADATA

@@ -1,7 +1,5 @@
 """Maps each Raft message to the module that converts it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.controller.raft.messages import (

@@ -1,7 +1,5 @@
 """UpdateRaftVoter (82), by which a voter describes itself to its leader (KIP-853)."""
 
-from __future__ import annotations
-
 from kbroker.controller.raft.messages import Known, UpdateVoter, UpdateVoterReply
 from kbroker.controller.raft.voters import Endpoint, Voter, endpoint_of
 from kbroker.wire.messages.update_raft_voter import (

@@ -1,7 +1,5 @@
 """Vote (52). Version 1 names directories and endpoints, version 2 has pre-votes (KIP-996)."""
 
-from __future__ import annotations
-
 from kbroker.controller.raft.log import LogPosition
 from kbroker.controller.raft.messages import Vote, VoteReply
 from kbroker.controller.topic_names import CLUSTER_METADATA

@@ -4,10 +4,8 @@ Filters that fix the same fields share one pass over the ACLs. Seven fields allo
 most, and a usual request needs one. The result is that of `is_selected`.
 """
 
-from __future__ import annotations
-
 from itertools import compress
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from kbroker.common.security.acl import WILDCARD, AclOperation, AclResource, PatternType, Permission
 from kbroker.turns.steps import ENTRIES_A_STEP
@@ -19,7 +17,7 @@ if TYPE_CHECKING:
     from kbroker.turns.steps import Steps
     from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
-_Values: TypeAlias = tuple[int | str | None, ...]  # in the order of the fields of `Acl`
+type _Values = tuple[int | str | None, ...]  # in the order of the fields of `Acl`
 
 
 def select(

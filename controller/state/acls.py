@@ -1,7 +1,5 @@
 """Decides CreateAcls and DeleteAcls. Source: AclApis, AclControlManager."""
 
-from __future__ import annotations
-
 from itertools import chain
 from typing import TYPE_CHECKING
 

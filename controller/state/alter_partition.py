@@ -4,8 +4,6 @@ Nothing changes unless the leader has the latest leader and partition epochs, an
 member is active at the broker epoch that the leader saw. Source: ReplicationControlManager.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.controller.image.parts import NO_LEADER, LeaderRecovery

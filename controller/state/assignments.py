@@ -3,8 +3,6 @@
 Source: ReplicationControlManager.createTopic, createPartitions, validateManualPartitionAssignment.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.controller.image.parts import PartitionImage

@@ -6,8 +6,6 @@ Source: ReplicationControlManager.maybeBalancePartitionLeaders, maybeElectUnclea
 PeriodicTaskControlManager.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

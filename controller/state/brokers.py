@@ -5,8 +5,6 @@ Source: ClusterControlManager.registerBroker, BrokerHeartbeatManager.calculateNe
 ReplicationControlManager.handleBroker*.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.controller.features import (

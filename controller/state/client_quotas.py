@@ -1,9 +1,7 @@
 """Decides AlterClientQuotas. Source: ClientQuotaControlManager."""
 
-from __future__ import annotations
-
 import math
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from kbroker.common.security.hosts import parse_quota_address
 from kbroker.controller.quota_entities import (
@@ -36,7 +34,7 @@ if TYPE_CHECKING:
     from kbroker.turns.steps import Steps
     from kbroker.wire.message import Message
 
-Entity: TypeAlias = tuple[tuple[str, str | None], ...]
+type Entity = tuple[tuple[str, str | None], ...]
 
 # Keys whose values are whole numbers: the largest value, and the name of its type in messages.
 _WHOLE: Final = {

@@ -6,8 +6,6 @@ for the other brokers. If all of them ask too, the partitions lose their leaders
 ISRs: nothing can be committed without a leader, so every member stays complete.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.controller.image.parts import NO_LEADER

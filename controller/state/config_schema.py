@@ -1,7 +1,5 @@
 """The controller's interface to config keys, implemented by the broker's config package."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 if TYPE_CHECKING:

@@ -7,8 +7,6 @@ Source: ConfigurationControlManager, ControllerConfigurationValidator,
 QuorumController.ConfigResourceExistenceChecker.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 

@@ -3,8 +3,6 @@
 Source: ClusterControlManager.registerController and .unregisterController.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.controller.features import (

@@ -3,8 +3,6 @@
 Source: ReplicationControlManager.createPartitions.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 

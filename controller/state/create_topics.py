@@ -3,8 +3,6 @@
 Source: ReplicationControlManager.createTopics, ControllerApis.createTopics.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 The metadata hold no HMAC. Every node derives it from the token's id and the shared secret key.
 """
 
-from __future__ import annotations
-
 import hmac
 from copy import copy
 from typing import TYPE_CHECKING, Final

@@ -3,8 +3,6 @@
 Source: ControllerApis.deleteTopics, ReplicationControlManager.deleteTopics.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire.errors import ErrorCode, RequestError

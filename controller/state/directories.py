@@ -4,8 +4,6 @@
 Source: ReplicationControlManager.handleAssignReplicasToDirs.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.common.containment import refusal

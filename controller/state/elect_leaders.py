@@ -3,8 +3,6 @@
 Source: ReplicationControlManager.electLeaders (KIP-183, KIP-460).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.containment import refusal

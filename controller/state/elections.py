@@ -5,8 +5,6 @@ Source: PartitionChangeBuilder (KIP-966 with the last known leader), LeaderAccep
 PartitionReassignmentReplicas.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 from typing import TYPE_CHECKING

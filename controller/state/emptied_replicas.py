@@ -9,8 +9,6 @@ that leaves a choice, a guess could elect an empty replica, so the partition wai
 election.
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ Source: FeatureControlManager, QuorumFeatures, Feature.validateVersion;
 ConfigurationControlManager.maybeGenerateElrSafetyRecords.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.controller.bootstrap import MIN_INSYNC_REPLICAS, cluster_min_isr

@@ -4,8 +4,6 @@ Each function looks at every partition. Brokers come and go rarely, while an ind
 broker would always take memory. Source: ReplicationControlManager.generateLeaderAndIsrUpdates.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.controller.image.parts import NO_LEADER, PLACEHOLDER_DIRECTORIES

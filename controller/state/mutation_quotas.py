@@ -5,8 +5,6 @@ clients that know THROTTLING_QUOTA_EXCEEDED get that error, and older ones only 
 Source: ControllerMutationQuotaManager, TokenBucket.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.controller.quota_entities import (

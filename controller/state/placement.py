@@ -6,8 +6,6 @@ one before it, so that leaders are spread. Fenced brokers come last and never le
 Source: StripedReplicaPlacer.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.controller.image.parts import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY

@@ -1,7 +1,5 @@
 """The result of a decision: records and a response."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:

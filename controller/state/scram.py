@@ -1,7 +1,5 @@
 """Decides on changes of SCRAM credentials. Source: ScramControlManager."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.common.containment import refusal

@@ -7,8 +7,6 @@ Source: BrokerHeartbeatManager, BrokerHeartbeatTracker.
 Beyond Kafka, the session of a broker that has lost its connections ends early: see `contacts.py`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The settings of a topic that elections depend on."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.controller.bootstrap import MIN_INSYNC_REPLICAS

@@ -7,8 +7,6 @@ and the versions below a row's minimum that Kafka has removed since (KIP-896).
 An API's handler and messages are imported at its first request, which keeps the start short.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache, partial
 from importlib import import_module

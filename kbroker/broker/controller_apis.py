@@ -4,8 +4,6 @@ Requests that brokers forward to the controller use the same handlers as there. 
 brokers and quorum nodes.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING, Any, cast

@@ -5,8 +5,6 @@ that the first request succeeds. But a request holds up its whole connection, an
 every retry would. So no request waits while any controller request is overdue.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 

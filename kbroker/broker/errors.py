@@ -4,8 +4,6 @@ Dispatch uses it for a whole request. Handlers use it for one part of a request,
 alone.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.common.containment import refusal as refusal_without_storage

@@ -3,8 +3,6 @@
 It does not matter how many requests, connections or partitions run into it.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:

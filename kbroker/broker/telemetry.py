@@ -5,8 +5,6 @@ case Kafka does not advertise the two APIs but serves them all the same, and so 
 Source: ClientMetricsManager, ClientMetricsInstance.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import OrderedDict
 from dataclasses import dataclass

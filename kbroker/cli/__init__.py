@@ -6,8 +6,6 @@ several of them use.
 An error that the user caused becomes one sentence on standard error and exit status 1.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import TYPE_CHECKING, Protocol, cast

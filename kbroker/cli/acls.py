@@ -1,7 +1,5 @@
 """`kbroker acls`: lists, adds and removes ACLs."""
 
-from __future__ import annotations
-
 import argparse
 from typing import TYPE_CHECKING, Any, Final
 

@@ -1,7 +1,5 @@
 """`kbroker compat`: the options of the compatibility suite, which is imported only to run it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

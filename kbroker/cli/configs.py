@@ -1,7 +1,5 @@
 """`kbroker configs`: shows and changes configurations."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster

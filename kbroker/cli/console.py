@@ -1,7 +1,5 @@
 """`kbroker console`: serves the web console for any Kafka, until SIGTERM or SIGINT."""
 
-from __future__ import annotations
-
 import os
 from contextlib import closing
 from functools import partial

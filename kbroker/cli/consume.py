@@ -1,7 +1,5 @@
 """`kbroker consume TOPIC`: prints each record on a line as it arrives."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Protocol

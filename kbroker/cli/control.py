@@ -3,8 +3,6 @@
 The result, if there is one, is printed as JSON. The waits are actions of `kbroker wait`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.client.record_json.forms import parse_json

@@ -5,8 +5,6 @@ the time budget ended before any drill had injected its fault or a suite has use
 128 + n after signal n.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

@@ -1,7 +1,5 @@
 """Reads the options of `kbroker drill` from a TOML file, whose keys are the options' names."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import tomllib

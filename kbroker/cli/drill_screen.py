@@ -1,7 +1,5 @@
 """Shows the progress of `kbroker drill`: a progress bar, and optionally a line for each drill."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from typing import TYPE_CHECKING, TextIO

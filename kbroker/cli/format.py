@@ -4,8 +4,6 @@
 with a given id or with other feature levels. The options are those of `kafka-storage format`.
 """
 
-from __future__ import annotations
-
 import logging
 import random
 import time

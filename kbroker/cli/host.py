@@ -1,7 +1,5 @@
 """`kbroker host`: starts brokers for the test run at the other end of its standard streams."""
 
-from __future__ import annotations
-
 import logging
 import os
 import signal

@@ -1,7 +1,5 @@
 """`kbroker log-dirs`: shows the log directories of brokers, and moves replicas between them."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`kbroker open FILE`: shows the data of a failed test in the console, until SIGTERM or SIGINT."""
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

@@ -1,7 +1,5 @@
 """`kbroker quotas`: lists, sets and removes the quotas of users, client ids and IP addresses."""
 
-from __future__ import annotations
-
 import argparse
 import math
 from typing import TYPE_CHECKING, Final

@@ -5,8 +5,6 @@ COMMAND finds the addresses in KAFKA_BOOTSTRAP_SERVERS. Its exit status becomes 
 but --check has found errors, the status is 65, and after an unexpected exception in a broker 70.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

@@ -1,7 +1,5 @@
 """`kbroker scripts DIR`: writes the image's versions of Kafka's scripts into a directory."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from pathlib import Path

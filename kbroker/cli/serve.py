@@ -5,8 +5,6 @@ standard output cannot be written. The value of a key is the last one of: its de
 properties file, KAFKA_* in the environment, --set, an option of its own.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

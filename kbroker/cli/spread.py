@@ -1,7 +1,5 @@
 """`kbroker spread SOURCE TARGET`: lets ten times the consumers work on a backlog."""
 
-from __future__ import annotations
-
 import random
 import sys
 import time

@@ -3,8 +3,6 @@
 When the command returns with status 0, the ports and the directory are free.
 """
 
-from __future__ import annotations
-
 import glob
 import os
 import signal

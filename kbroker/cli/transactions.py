@@ -1,7 +1,5 @@
 """`kbroker transactions`: shows transactions and aborts hanging ones."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

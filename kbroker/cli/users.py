@@ -3,8 +3,6 @@
 A password is never an argument, because other users of the machine can read those.
 """
 
-from __future__ import annotations
-
 import getpass
 import sys
 from typing import TYPE_CHECKING

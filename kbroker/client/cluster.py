@@ -1,7 +1,5 @@
 """The brokers behind a bootstrap address: connections by node, leaders, coordinators, retries."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from math import inf

@@ -1,7 +1,5 @@
 """Lets our own client log in with a properties file of Java's client."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 

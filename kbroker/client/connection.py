@@ -1,7 +1,5 @@
 """One connection to one broker: negotiates versions, sends one request at a time."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from functools import cache
 from math import inf

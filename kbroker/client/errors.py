@@ -1,7 +1,5 @@
 """The client's exceptions. Each message is a sentence that a user can act on."""
 
-from __future__ import annotations
-
 from kbroker.wire.errors import ErrorCode
 
 

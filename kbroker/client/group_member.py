@@ -5,8 +5,6 @@ async with joined(cluster, group_id, topic) as member:
     await member.commit(positions)
 """
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ The handshake and the login begin with the first request. So `accepts`, which on
 plain TCP.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING, Final
 

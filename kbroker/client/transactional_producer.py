@@ -4,8 +4,6 @@ It uses the protocol of transaction.version 1, which every broker since 0.11 ser
 added before they are written to, and ending a transaction does not bump the epoch.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

@@ -1,7 +1,5 @@
 """A timer for deadlines that are set often and seldom reached."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The interface to the wall clock. Timers use Trio's clock; a test moves both together."""
 
-from __future__ import annotations
-
 import time
 from typing import Final, Protocol
 

@@ -12,8 +12,6 @@ A contained exception is still a bug. It is logged as an error with its tracebac
 fails kbroker's own tests and simulations. `failures.py` tells a user's test or drill of it.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import contextmanager
 from traceback import walk_tb

@@ -4,8 +4,6 @@ The system always gives the lowest free number. Therefore the number of a descri
 opened tells roughly how many are in use.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from typing import Final

@@ -1,7 +1,5 @@
 """The one parser of the durations that users write: 500ms, 1.5h, 1h30m, or ISO 8601's PT10M."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Tells a test's broker about rare events that no response shows, for the report of a failure."""
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Final, Literal
 

@@ -4,8 +4,6 @@ kbroker is not on PyPI, where its name could be a stranger's, and the clone that
 gone. So the command names the extra's libraries, and leaves kbroker itself alone.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

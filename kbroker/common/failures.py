@@ -5,8 +5,6 @@ loop stay apart, and no log level hides a failure. A test's process imports this
 not import Trio.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from contextvars import ContextVar
 from traceback import format_exception_only, walk_tb

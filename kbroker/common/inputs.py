@@ -1,7 +1,5 @@
 """Parses the topics and addresses that users give to commands and to `kbroker.testing`."""
 
-from __future__ import annotations
-
 import os
 from typing import NamedTuple
 

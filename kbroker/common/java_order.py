@@ -3,8 +3,6 @@
 Kafka leaves both visible to clients and in its logs.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -1,7 +1,5 @@
 """Runs background jobs under the rule of `containment.py`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

@@ -1,7 +1,5 @@
 """Builds XML and HTML in which any text stays text, and writes JUnit XML."""
 
-from __future__ import annotations
-
 from typing import Final
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element

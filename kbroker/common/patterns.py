@@ -4,8 +4,6 @@ Python's `re` backtracks, so one pattern could freeze the broker. RE2 matches in
 text, and refuses a pattern that needs more than 8 MiB.
 """
 
-from __future__ import annotations
-
 # Kafka's error messages have the words of RE2/J, where they differ from RE2's.
 _JAVA_REASONS = {
     "missing )": "missing closing )",

@@ -8,8 +8,6 @@ When stalls follow one another, each sleep still counts for its planned length, 
 at least. So a process that is always busy reaches every deadline, however many come before it.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING, Final
 

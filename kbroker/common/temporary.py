@@ -5,8 +5,6 @@ releases it when the last of them has ended. Unlike a process id, that is also r
 containers that share /tmp.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -1,7 +1,5 @@
 """Text from and for people: the encodings of the files they save, and parts of messages."""
 
-from __future__ import annotations
-
 import codecs
 from typing import TYPE_CHECKING, Final
 

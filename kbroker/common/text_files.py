@@ -1,7 +1,5 @@
 """Reads the text files that users write, however their editor saved them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from .inputs import UserError

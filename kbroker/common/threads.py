@@ -5,8 +5,6 @@ together cost more than a fast disk's sync. Simulations replace `start`, so call
 module.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from contextvars import copy_context
 from typing import TYPE_CHECKING

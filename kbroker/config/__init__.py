@@ -3,8 +3,6 @@
 Every start imports this package, so defining a key must cost no more than creating an object.
 """
 
-from __future__ import annotations
-
 from .broker import BrokerConfig
 from .broker_values import BROKER_KEYS
 from .dynamic import DynamicConfigs

@@ -1,7 +1,5 @@
 """A broker's configuration: the values of `broker_values.py`, once they have passed all checks."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .broker_values import BROKER_KEYS, BrokerValues

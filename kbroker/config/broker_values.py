@@ -6,8 +6,6 @@ DynamicBrokerConfig: this broker's dynamic values, the cluster's dynamic default
 file, the default.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING, cast
 

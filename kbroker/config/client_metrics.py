@@ -3,8 +3,6 @@
 Source: KIP-714, ClientMetricsConfigs.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING
 

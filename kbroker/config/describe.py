@@ -4,8 +4,6 @@ The order is that of Kafka's ConfigHelper: the resource's own value, this broker
 the cluster's, the properties file, the default. The first that is set is the source.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.wire.codes import ConfigSource

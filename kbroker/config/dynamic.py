@@ -4,8 +4,6 @@ When metadata records are applied, `apply` is called with the resources whose va
 So no request has to look up, parse or compare anything.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING
 

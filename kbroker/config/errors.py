@@ -1,7 +1,5 @@
 """The error that this package raises: one sentence with the key, its value and what is wrong."""
 
-from __future__ import annotations
-
 import re
 
 # A PEM block, or a secret's assignment, that a missing or stray backslash has put into a value.

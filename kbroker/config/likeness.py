@@ -5,8 +5,6 @@ for a misspelling of another such word (`fetch.min.bytes` is not `fetch.max.byte
 resembles one of a client's keys is assumed to be that one.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The keys as tables in Markdown, from which docs/configuration.md is made."""
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise
 from typing import TYPE_CHECKING

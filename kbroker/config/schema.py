@@ -4,8 +4,6 @@ Rules and messages are those of ControllerConfigurationValidator, LogConfig.vali
 GroupConfig.validate, ClientMetricsConfigs.validate and DynamicBrokerConfig.validate.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.controller.state.config_schema import EffectiveConfig

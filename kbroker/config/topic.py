@@ -1,7 +1,5 @@
 """The configuration of a topic: its own values over the broker's defaults; its log settings."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING, cast
 

@@ -3,8 +3,6 @@
 A mistake fails startup, because otherwise the setting would be silently ignored.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Groups the errors of a run into distinct bugs, the most severe first. It does no I/O."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, get_args
 

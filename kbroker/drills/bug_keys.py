@@ -17,12 +17,10 @@ drill has waited, such as the time of the last fetch.
 Users' files name symptoms by their ids, so the ids must never change.
 """
 
-from __future__ import annotations
-
 import re
 import zlib
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from .events.proof import why_not_recovered
 from .faults.fault import Target
@@ -34,7 +32,7 @@ if TYPE_CHECKING:
     from .faults.scenarios import Scenario
     from .report_types import DrillFinding
 
-BugKey: TypeAlias = tuple[str, ...]
+type BugKey = tuple[str, ...]
 
 NO_FAULT: Final = "calm"  # in place of a fault's name; users' files have "harm-after:calm"
 ERROR_WORDS: Final = 4  # how many words identify a message; later ones are often a record's data

@@ -4,8 +4,6 @@ For a service, each scenario runs in a round of its own. For a test suite, the b
 same faults by itself, at the requests that `suite/plans.py` chooses.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from .faults.fault import OUTAGE_S, Target

@@ -5,8 +5,6 @@ compare those times with their own. Trio's default clock adds a random offset to
 drill's event loop runs on a `MachineClock`, which does not.
 """
 
-from __future__ import annotations
-
 import time
 
 import trio

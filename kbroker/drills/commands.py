@@ -1,7 +1,5 @@
 """Writes the shell commands with which a user can run a drill again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

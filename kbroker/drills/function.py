@@ -1,7 +1,5 @@
 """`kbroker drill` as a Python function."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack, asynccontextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """Ends a run early, in a way that leaves it time to report what is known."""
 
-from __future__ import annotations
-
 import signal
 from contextlib import contextmanager
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Keeps the brokers' warnings about injected faults out of the user's log."""
 
-from __future__ import annotations
-
 import logging
 from contextlib import contextmanager
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Records what clients do on the brokers, and passes events and requests on to a drill."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 

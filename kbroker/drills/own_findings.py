@@ -1,7 +1,5 @@
 """Creates and sorts the findings that drills of test suites and of services both use."""
 
-from __future__ import annotations
-
 from typing import Any, get_args
 
 from kbroker.harness.check.findings import LEVELS

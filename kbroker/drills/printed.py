@@ -1,7 +1,5 @@
 """Finds the error in what a program has printed before it ended."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Runs the commands of users, and says how they have ended."""
 
-from __future__ import annotations
-
 import os
 import signal
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -4,23 +4,21 @@ Users rely on these fields, which the JSON report and the result of `kbroker.tes
 Raise `FORMAT` in `reports/files.py` if one is renamed, removed or given another meaning.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from typing import TYPE_CHECKING, Literal
 
 from kbroker.testing.results import Finding
 
 if TYPE_CHECKING:
     from .faults.fault import Question
 
-ScenarioOutcome: TypeAlias = Literal[
+type ScenarioOutcome = Literal[
     "ok", "warning", "accepted", "inconclusive", "failed", "not reached", "untried"
 ]
 # The worst first. "other" is for tests that fail, a service without results, and the like.
-Harm: TypeAlias = Literal["lost", "wrong", "stuck", "duplicated", "reordered", "other"]
-PromiseName: TypeAlias = Literal["at-least-once", "exactly-once", "ordered"]
-EssentialState: TypeAlias = Literal[
+Harm = Literal["lost", "wrong", "stuck", "duplicated", "reordered", "other"]
+PromiseName = Literal["at-least-once", "exactly-once", "ordered"]
+type EssentialState = Literal[
     "happened",  # whatever harm it did
     "not applicable",  # the run has shown that it cannot happen to this service
     "other shard",  # another job of --shard runs it

@@ -1,10 +1,8 @@
 """Defines the verdict on a round, and keeps the final verdict on each scenario. It does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from .events.proof import INHERITED
 from .faults.scenarios import Scenario
@@ -18,7 +16,7 @@ if TYPE_CHECKING:
 
 # Counts records by a promise, its state and a place. The state is HELD, BROKEN, or the reason why
 # the promise was not checked.
-Account: TypeAlias = "Mapping[tuple[PromiseName, str, str], int]"
+type Account = Mapping[tuple[PromiseName, str, str], int]
 HELD: Final = "held"
 BROKEN: Final = "broken"
 

@@ -1,7 +1,5 @@
 """Runs the drills on a test suite or on a service, for the command and for `drill()`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Starts a fresh broker or cluster for one run of the application, with a `Monitor` on it."""
 
-from __future__ import annotations
-
 import os
 import random
 from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager

@@ -8,8 +8,6 @@ A stall is no harm to the results, and neither is a risk that the checker sees i
 Those count only if a rerun shows them again.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from enum import Enum, StrEnum, auto
 from typing import TYPE_CHECKING, Literal

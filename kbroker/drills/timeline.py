@@ -1,9 +1,7 @@
 """Records the events around a drill's faults. It never holds keys or values of records."""
 
-from __future__ import annotations
-
 from collections import deque
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from kbroker.harness.check.events import (
     Committed,
@@ -23,7 +21,7 @@ from kbroker.harness.check.events import (
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Event
 
-Kind: TypeAlias = Literal["fetch", "write", "commit", "transaction", "group", "fault", "process"]
+type Kind = Literal["fetch", "write", "commit", "transaction", "group", "fault", "process"]
 
 MOMENTS_MAX: Final = 2000
 BEFORE_MAX: Final = 100  # the moments of clients that are kept before a fault

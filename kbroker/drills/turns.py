@@ -4,8 +4,6 @@ Each worker, or job, runs its own copy of the service. A failure is confirmed wh
 running, so that no other job can be its cause.
 """
 
-from __future__ import annotations
-
 import math
 from contextlib import asynccontextmanager, contextmanager
 from itertools import count

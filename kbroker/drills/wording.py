@@ -1,7 +1,5 @@
 """Holds the sentences and length limits shared by `judge/` and all report formats."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Tells the parent of a detached service or of a node how and why that has ended."""
 
-from __future__ import annotations
-
 import os
 import re
 from typing import Final

@@ -4,8 +4,6 @@ A single broker's directory is a log directory, which must have no subdirectorie
 partitions. A cluster's directory has a subdirectory for each node.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import re

@@ -1,7 +1,5 @@
 """The variables by which a program that kbroker starts finds its broker."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Final
 

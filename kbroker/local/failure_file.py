@@ -3,8 +3,6 @@
 A file needs no test hub, and outlasts a node that is killed.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from contextlib import nullcontext, suppress

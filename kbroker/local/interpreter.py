@@ -1,7 +1,5 @@
 """How kbroker starts itself. In the self-contained archive, `sys.executable` is not Python."""
 
-from __future__ import annotations
-
 import sys
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The directory in which failed tests keep their data."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Final
 

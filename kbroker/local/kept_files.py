@@ -4,8 +4,6 @@ A file is first written under a hidden name. It gets its real one when the test 
 failed, which may be after the end of its broker.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from contextlib import suppress

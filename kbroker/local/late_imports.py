@@ -8,8 +8,6 @@ Importing ahead once descriptors run low would not be as safe. It would block th
 broker under load, and `import_ahead` covers only what common requests need.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import sys

@@ -3,8 +3,6 @@
 A drill gives one to each service of a system, so that a request shows which service sent it.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError

@@ -4,8 +4,6 @@ The process keeps the file locked, and others ask the system who holds the lock.
 file is only for people: after a crash it may belong to an unrelated process.
 """
 
-from __future__ import annotations
-
 import errno
 import logging
 import os

@@ -4,8 +4,6 @@ A broker in a test's or a drill's process leaves its interpreter alone. It gets 
 open files, from `open_hub`.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 

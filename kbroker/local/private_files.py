@@ -1,7 +1,5 @@
 """Writes and reads files that hold a secret or grant control, and so belong to one user alone."""
 
-from __future__ import annotations
-
 import os
 import stat
 from contextlib import suppress

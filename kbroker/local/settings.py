@@ -1,7 +1,5 @@
 """Builds the settings of a local broker from the keys and topics that a user gave."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Receives the signals that stop a command, which a repeated one must not cut short."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import AsyncIterator
 from contextlib import contextmanager

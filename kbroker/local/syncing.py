@@ -1,7 +1,5 @@
 """Whether a local broker syncs before it acknowledges a write, and the line that says so."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.keys.log import LogKeys

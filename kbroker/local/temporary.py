@@ -1,7 +1,5 @@
 """Temporary directories for commands that were given no --data."""
 
-from __future__ import annotations
-
 import tempfile
 
 from kbroker.common.inputs import UserError

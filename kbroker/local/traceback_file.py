@@ -1,7 +1,5 @@
 """Copies logged tracebacks to a file, so that kbroker's own tests see those of other processes."""
 
-from __future__ import annotations
-
 import logging
 import os
 from typing import Final

@@ -1,7 +1,5 @@
 """The limit on a process's address space, which mappings and the stacks of threads count toward."""
 
-from __future__ import annotations
-
 import sys
 
 if sys.platform != "win32":

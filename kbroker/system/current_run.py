@@ -1,7 +1,5 @@
 """What a test runner's plugin tells `kbroker.testing`, which it does not import without need."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -1,7 +1,5 @@
 """Calls of Linux's C library that kbroker can do without."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

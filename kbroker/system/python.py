@@ -1,7 +1,5 @@
 """Handles Python's own environment variables, such as those for tracing and for the JIT."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import Final

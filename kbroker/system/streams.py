@@ -1,7 +1,5 @@
 """Standard streams and pipes."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import IO, Any

@@ -4,8 +4,6 @@ Only commands and the processes of fixtures may call these functions. A broker m
 user's process, so it uses only `PROCESS`, which does nothing there.
 """
 
-from __future__ import annotations
-
 import atexit
 import gc
 import sys

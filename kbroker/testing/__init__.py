@@ -15,8 +15,6 @@ The broker has the working directory and the environment that the test has when 
 settings can name files and variables as the test sees them.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 Each change is in force on all running nodes when its method returns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 

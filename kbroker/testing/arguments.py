@@ -1,13 +1,11 @@
 """Checks and converts the arguments that a test gives."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import timedelta
 from functools import wraps
-from typing import Any, TypeAlias
+from typing import Any
 
 from kbroker.common.inputs import PORT_MAX, UserError, setting_text
 from kbroker.harness.control.errors import ControlError, InvalidArgument, unknown
@@ -16,9 +14,9 @@ from kbroker.local.cluster.layout import NODE_ID_MAX
 from .defaults import ALLOW_KEY, CHAOS_KEY, CHECK_KEY, RELEASE_KEY
 
 # A list of NAME[:PARTITIONS[:KEY=VALUE,...]], or the number of partitions by name.
-Topics: TypeAlias = Sequence[str] | Mapping[str, int]
-Settings: TypeAlias = Mapping[str, str | int | float | bool | os.PathLike[str]]
-Duration: TypeAlias = timedelta | float  # a number is seconds
+type Topics = Sequence[str] | Mapping[str, int]
+type Settings = Mapping[str, str | int | float | bool | os.PathLike[str]]
+type Duration = timedelta | float  # a number is seconds
 
 
 def topic_texts(topics: Topics) -> list[str]:

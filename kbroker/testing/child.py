@@ -15,8 +15,6 @@ is {"failed": a sentence or null, "trace": where}; after it, the process only de
 Each message has, as "log", what was logged since the one before.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import logging
 import os

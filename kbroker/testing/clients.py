@@ -1,7 +1,5 @@
 """The settings with which a test's clients reach its broker, and log in if it is secure."""
 
-from __future__ import annotations
-
 import json
 from io import FileIO  # a fake file system replaces `open`, but not this
 

@@ -1,7 +1,5 @@
 """The object that `broker` and `cluster` return."""
 
-from __future__ import annotations
-
 import atexit
 import os
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Defaults for all the brokers of a test run, from the KBROKER_TEST_* variables."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Final, NamedTuple
 

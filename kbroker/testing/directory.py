@@ -4,8 +4,6 @@ It sends {"path": TEXT, "cluster_id": TEXT, "hub": a HubAddress}, and waits for 
 Meanwhile it may get the surroundings of its test, as a broker does, and responds with {}.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

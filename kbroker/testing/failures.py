@@ -1,7 +1,5 @@
 """Warns a test of the exceptions that its broker or cluster has contained."""
 
-from __future__ import annotations
-
 import warnings
 from contextlib import contextmanager
 from typing import TYPE_CHECKING

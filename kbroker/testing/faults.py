@@ -1,7 +1,5 @@
 """`kafka.faults`, and the rules that it returns."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Literal, Self
 
 from .arguments import given, suggesting

@@ -1,7 +1,5 @@
 """The object that a test gets for its broker."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -7,8 +7,6 @@ pyfakefs. This module must not notice. Therefore it takes the system's functions
 imported, uses C's sockets, whose timeouts the system keeps, and opens no file.
 """
 
-from __future__ import annotations
-
 import _socket
 import atexit
 import os

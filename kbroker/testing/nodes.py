@@ -3,8 +3,6 @@
 The ports stay the cluster's while a node is away, and so does the data.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING, Protocol

@@ -1,7 +1,5 @@
 """The typed methods of `kafka` and `kafka_cluster`. The hub's operations do the work."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Mapping
 from datetime import date, time

@@ -1,7 +1,5 @@
 """The checked arguments of `broker` and `cluster`."""
 
-from __future__ import annotations
-
 import os
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple

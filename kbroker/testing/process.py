@@ -1,7 +1,5 @@
 """A broker in a process of its own, as seen from the test's process."""
 
-from __future__ import annotations
-
 import logging
 import os
 import threading

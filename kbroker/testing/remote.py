@@ -4,8 +4,6 @@ Like `launcher.py`, this uses C's sockets, which gevent and pytest-socket leave 
 progress has its own connection, so threads and forks of the test can call at the same time.
 """
 
-from __future__ import annotations
-
 import _socket
 import os
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Asks the brokers that run for the report of a failed test, and has them keep their data."""
 
-from __future__ import annotations
-
 import os
 import sys
 import traceback

@@ -1,7 +1,5 @@
 """The values that operations return to a Python test."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any, Literal
 

@@ -1,7 +1,5 @@
 """Runs the broker or the node that a test has asked for, in a process or in a thread."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager, closing
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Turns what a test asks for into the settings of its broker."""
 
-from __future__ import annotations
-
 import logging
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final

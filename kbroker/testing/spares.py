@@ -7,8 +7,6 @@
 The work is done in other processes, so this needs no thread, and nothing of pytest.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from contextlib import contextmanager, suppress

@@ -4,8 +4,6 @@ Creating a start sets the brokers off, and `wait` returns when they serve client
 what is left of the plan, and stops them after its block. A start that is not used is discarded.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack, closing, contextmanager
 from typing import TYPE_CHECKING, Any
 

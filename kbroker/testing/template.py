@@ -5,8 +5,6 @@ starts it ahead. That talks to the test (`child.py`). The template owns its dire
 test if it crashes.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A broker in the test's own process: a thread with an event loop of its own."""
 
-from __future__ import annotations
-
 import random
 import tempfile
 import threading

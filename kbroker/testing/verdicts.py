@@ -1,7 +1,5 @@
 """Turns the checker's findings into the failure of a block or a test, and reports on chaos."""
 
-from __future__ import annotations
-
 import logging
 import os
 from contextlib import contextmanager, suppress

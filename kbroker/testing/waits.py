@@ -1,7 +1,5 @@
 """`kafka.wait`, which blocks, and `kafka.async_wait`, which asyncio and Trio tests await."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from contextlib import suppress

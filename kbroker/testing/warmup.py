@@ -1,7 +1,5 @@
 """Builds codecs and imports modules before the template forks, so that no broker has to."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from importlib import import_module
 from typing import TYPE_CHECKING

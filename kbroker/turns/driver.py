@@ -1,7 +1,5 @@
 """Decides when long work pauses: its size decides whether it may, and the clock decides when."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 import trio

@@ -9,8 +9,6 @@ work on a copy of a long one. They yield its size before they copy it, because a
 waits there for its place.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from heapq import merge
 from itertools import islice

@@ -6,8 +6,6 @@
 Each language has a module here, whose `render(model)` returns texts by path under `packaging/`.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tomllib

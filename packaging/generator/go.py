@@ -1,7 +1,5 @@
 """Renders the Go library's operations, options and types, exactly as gofmt would format them."""
 
-from __future__ import annotations
-
 import textwrap
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 Some files are generated whole. Others are written by hand around a marked region.
 """
 
-from __future__ import annotations
-
 import html
 import re
 import textwrap

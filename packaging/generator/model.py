@@ -1,15 +1,13 @@
 """The OpenAPI description, reduced to what the generator of each language needs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
-Kind: TypeAlias = Literal[
+type Kind = Literal[
     "string", "int32", "int64", "number", "boolean", "duration", "bytes", "any",
     "list", "map", "struct",
 ]  # fmt: skip
-Json: TypeAlias = dict[str, Any]
+type Json = dict[str, Any]
 
 _PLAIN: dict[str, Kind] = {"string": "string", "number": "number", "boolean": "boolean"}
 # A library sends these parameters of `start` by itself, so they are no options of a test.

@@ -1,7 +1,5 @@
 """Renders the Node library's table of operations, and the TypeScript types of its methods."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

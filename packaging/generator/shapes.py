@@ -1,7 +1,5 @@
 """What the libraries for Go and Node make of an operation's parameters and result."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from model import Type

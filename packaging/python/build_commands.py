@@ -4,8 +4,6 @@ KBROKER_COMPILE says when: `auto` goes on without the compiled scanner if compil
 fails then, and `never` builds a pure wheel.
 """
 
-from __future__ import annotations
-
 import os
 import platform
 import shutil

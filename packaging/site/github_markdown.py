@@ -5,8 +5,6 @@ item, and four spaces for each level of nesting. GitHub needs neither, and the p
 for GitHub.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from markdown_it import MarkdownIt

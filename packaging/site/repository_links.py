@@ -5,8 +5,6 @@ outside docs/ becomes a page under repository/, and a source file or folder beco
 source/ that shows it. A link to something that does not exist is left for MkDocs to report.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from pathlib import Path

@@ -11,8 +11,6 @@ line for each entry. An entry is "topic partition offset" in `recovery-point-off
 cluster a log directory belongs to. `.kafka_cleanshutdown` says that it needs no recovery.
 """
 
-from __future__ import annotations
-
 import binascii
 import re
 from typing import TYPE_CHECKING, NamedTuple

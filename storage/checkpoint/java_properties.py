@@ -4,8 +4,6 @@ A comment starts with # or !. A key ends at the first unescaped =, : or blank. A
 end of a line continues it. \\t \\n \\r \\f \\uXXXX are escapes; any other backslash is dropped.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -12,8 +12,6 @@ leaves it out of the file. So an election writes nothing, and neither does a log
 to.
 """
 
-from __future__ import annotations
-
 import threading
 from bisect import bisect_right
 from contextlib import suppress

@@ -10,8 +10,6 @@ log learns the epochs from its batches. If it took a later batch for the start, 
 former leader keep its uncommitted records up to there.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage.record import any_format

@@ -4,8 +4,6 @@ The dirty part begins where the last cleaning ended. It ends before the first se
 active, has records above the last stable offset, or is protected by `min.compaction.lag.ms`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:

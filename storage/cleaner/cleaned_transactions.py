@@ -3,8 +3,6 @@
 Aborted records are removed, and so is a marker once its transaction has no records left.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import TYPE_CHECKING
 

@@ -10,8 +10,6 @@ cleaning raises `CleaningAborted` and removes its unfinished files. After a cras
 removes them, or swaps in those that were complete.
 """
 
-from __future__ import annotations
-
 from itertools import islice, pairwise
 from typing import TYPE_CHECKING, Final, NamedTuple
 

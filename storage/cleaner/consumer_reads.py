@@ -6,8 +6,6 @@ response has only one. So the other empty batches next to them are left out too.
 range of a file, so that range begins behind such a run of empty batches and ends before the next.
 """
 
-from __future__ import annotations
-
 import struct
 from contextlib import suppress
 from itertools import islice

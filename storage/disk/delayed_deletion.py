@@ -5,8 +5,6 @@ caller of `take_expired`, so that fetches in progress can finish. After a crash 
 start finds the names and removes the files.
 """
 
-from __future__ import annotations
-
 import heapq
 from typing import TYPE_CHECKING, NamedTuple
 

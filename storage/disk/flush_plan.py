@@ -1,7 +1,5 @@
 """The fsyncs of one flush, which may run in a thread. They do not depend on each other."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ Surviving a power loss takes two syncs: `File.fsync` for a file's bytes, and `Di
 its name (create, rename, unlink).
 """
 
-from __future__ import annotations
-
 import errno
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Protocol

@@ -1,7 +1,5 @@
 """Maps a file into memory, or copies it where a mapping is not possible."""
 
-from __future__ import annotations
-
 import logging
 import mmap
 from functools import cache

@@ -1,7 +1,5 @@
 """The disk of the operating system: files, a lock, and the page cache."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

@@ -7,8 +7,6 @@ KEPT_RECOVERIES recoveries are kept, so that repeated crashes cannot fill the di
 as in a preallocated file, are mostly dropped.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import re

@@ -8,8 +8,6 @@ Metadata writes take what they need, but leave half for the next start.
 A file system can also run out of inodes. A few empty files hold some back in the same way.
 """
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 from random import Random

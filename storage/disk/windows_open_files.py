@@ -7,8 +7,6 @@ until its last reader is gone. It gets a name that the next start of kbroker or 
 deletes, so a crash leaves nothing for good.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import threading

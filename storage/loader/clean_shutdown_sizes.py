@@ -8,8 +8,6 @@ The file also names the logs that a start has found damaged, until the broker ha
 told the controller of them.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -11,8 +11,6 @@ they had finished. Such a log may have aborted records that no index lists, so a
 recovered.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import contextmanager
 from operator import call

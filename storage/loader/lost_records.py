@@ -5,8 +5,6 @@ records again: a replica that inserted them could not tell which ones its own co
 removed, or how their transactions had ended. The operator has the replica copied anew instead.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from itertools import pairwise

@@ -11,8 +11,6 @@ No crash tears a synced write. So unlike in Kafka, damage below the recovery poi
 unless the records can be copied again.
 """
 
-from __future__ import annotations
-
 import logging
 import shlex
 from contextlib import nullcontext, suppress

@@ -8,8 +8,6 @@ an offset or time index is missing. It is then compared with the segment's abort
 lacks a transaction that still has records, the log is recovered from that segment on.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The result of an append to a log (Kafka's LogAppendInfo)."""
 
-from __future__ import annotations
-
 
 class AppendInfo:
     """Offsets are inclusive; a duplicate's are those of its first append."""

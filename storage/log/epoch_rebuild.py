@@ -8,8 +8,6 @@ A checkpoint that is missing, empty or an older copy is valid in form. Epochs on
 batch shows whether any are missing at the end.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import deque
 from contextlib import suppress

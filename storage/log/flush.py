@@ -6,8 +6,6 @@ if it lags, does the fsyncs and nothing else, in a thread if the caller likes. `
 the recovery point. One flush serves all that wait for an offset below its `end_offset`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.storage.errors import DiskError, DiskFull

@@ -3,8 +3,6 @@
 They come from the leader of the partition, or from the Raft leader of the metadata log.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage.append_origin import Origin

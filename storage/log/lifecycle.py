@@ -4,8 +4,6 @@ A deleted log is renamed at once, and removed after `file.delete.delay.ms`. The 
 durable once the log directory is synced. The caller does that, once for all logs that it renames.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ A log has one owner at a time. A broker's `LogStore` opens it, and a `Partition`
 as it is that partition's current log.
 """
 
-from __future__ import annotations
-
 from typing import Final, Protocol
 
 

@@ -4,8 +4,6 @@ Removed files are renamed at once and deleted later (`Deletions`). Every change 
 log's `Durability`, because a power loss may undo it until the directory is synced.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.storage import file_names

@@ -3,8 +3,6 @@
 Kafka's LocalLog.read. A fetch gets a slice of a file; other readers get batches one by one.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.storage.disk.interface import FileRange

@@ -4,8 +4,6 @@ Retention, compaction, producer expiry and searches by age ask the log's `ages`.
 seam through which a test's clock makes existing records older than their timestamps say.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:

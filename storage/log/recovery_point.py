@@ -5,8 +5,6 @@ indexes need no fsync. Those of a rolled segment need one before the recovery po
 end.
 """
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ because the disk was full at the roll, or damaged. It is then rebuilt while the 
 there. It also gets a copy (`.producers`), since nothing could rebuild it later.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from functools import partial

@@ -7,8 +7,6 @@ future; without timestamps it is when the file was last written. An active segme
 it is deleted.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from functools import partial

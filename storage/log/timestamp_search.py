@@ -6,8 +6,6 @@ counts as new as its file, and records behind it are then not found
 (UnifiedLog.searchOffsetInLocalLog).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage.record.any_format import header_of, timestamps

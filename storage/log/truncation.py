@@ -10,8 +10,6 @@ run in a thread. The log may be read meanwhile, but not appended to. A step that
 be retried. After any other DiskError the caller takes the log offline (`Log.fail`).
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

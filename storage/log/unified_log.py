@@ -14,8 +14,6 @@ offline, because what is on the disk is unknown: a second fsync may succeed alth
 dropped pages. Only a restart with its recovery can go on.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import contextmanager
 from functools import partial

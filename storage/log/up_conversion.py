@@ -5,8 +5,6 @@ LogValidator. A producer sends any number of uncompressed messages, or one compr
 offsets in them are ignored.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING
 

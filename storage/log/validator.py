@@ -8,8 +8,6 @@ A batch of ordinary size is validated in one step, and a larger one is streamed 
 The framing of its stream tells which it is, before anything is decompressed.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.storage.append_origin import Origin

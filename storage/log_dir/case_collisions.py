@@ -8,8 +8,6 @@ Only two spellings within one checkpoint show that both existed at once. The che
 at different times, so one may still name a deleted topic while another names its successor.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final
 

@@ -5,8 +5,6 @@ LogManager). An unformatted directory is formatted at the first start without
 `kafka-storage format`, so it must not contain the files or partitions of an earlier broker.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -4,8 +4,6 @@ A log directory has two of these: one for its logs, one for the future logs. A f
 that is on its way here from another log directory.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

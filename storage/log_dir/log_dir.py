@@ -5,8 +5,6 @@ and removes the clean-shutdown marker. Logs are opened when they are asked for. 
 marker last, when everything that it vouches for is synced.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from contextlib import suppress

@@ -5,8 +5,6 @@ the log's first leader epoch say that they are deleted. The epochs are not relia
 records by: they also start late if their own file was lost once. So the operator decides.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

@@ -10,8 +10,6 @@ Writes may run in threads. They are taken as callables, each with the offsets of
 it was taken.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from functools import partial

@@ -1,7 +1,5 @@
 """Opens a log directory: checks that it is this broker's, locks it, and finds the logs in it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.storage.checkpoint.checkpoint_files import (

@@ -4,8 +4,6 @@ Kafka's ProducerAppendInfo. A rule compares a batch with what is known of its pr
 nothing.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.storage.append_origin import Origin

@@ -9,8 +9,6 @@ and kbroker before 0.4.0, read such a file by keeping the last entry of each pro
 entry may hold the time of the write: see `ProducerStateEntry.encode`.
 """
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect_left, insort
 from typing import TYPE_CHECKING, NamedTuple

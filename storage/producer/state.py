@@ -13,8 +13,6 @@ A snapshot is taken between two appends, so it must be quick. Each producer keep
 and a snapshot has to encode only the CHANGED_MAX producers that changed last.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from heapq import heappop, heappush

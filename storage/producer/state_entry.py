@@ -3,8 +3,6 @@
 Kafka's ProducerStateEntry.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import groupby
 from operator import itemgetter

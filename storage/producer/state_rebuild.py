@@ -4,8 +4,6 @@ Kafka's UnifiedLog.rebuildProducerState. Only batch headers are read, and the re
 markers.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -8,8 +8,6 @@ invalidates.
 Kafka's VerificationStateEntry and VerificationGuard.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.storage.errors import InvalidTransactionState, SequenceGap

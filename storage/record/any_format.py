@@ -4,8 +4,6 @@ Code that reads a log or fetched data uses this module. Only format 2 is appende
 appends uses `batch`. For later formats, only the magic is known.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

@@ -6,8 +6,6 @@ and magic can be set in place. A number in a batch is checked against the bytes 
 before memory is allocated by it.
 """
 
-from __future__ import annotations
-
 import struct
 from enum import IntEnum
 from typing import TYPE_CHECKING

@@ -5,8 +5,6 @@ batches (leader change, snapshot header and footer, transaction markers) are ord
 `is_control` and keys from `batch.control_key`.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

@@ -9,8 +9,6 @@ The classes that Apache Kafka reads with differ in what they accept behind a str
 stream may be cut off. Each codec here accepts what its class does.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 import zlib

@@ -1,7 +1,5 @@
 """CRC-32C (Castagnoli), computed in C."""
 
-from __future__ import annotations
-
 from importlib.machinery import PathFinder
 from importlib.util import find_spec, module_from_spec
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ keeps its codec. The result has the size of the stored bytes, or of the first co
 that is larger: it is cut off, or filled up with a message that looks cut off (KIP-283).
 """
 
-from __future__ import annotations
-
 import struct
 import zlib
 from typing import TYPE_CHECKING, NamedTuple

@@ -5,8 +5,6 @@ a stream may be corrupt or misstate its size, and decompression finds that out. 
 an error.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Final
 

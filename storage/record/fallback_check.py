@@ -4,8 +4,6 @@ As Python, `scanner.check` is too slow for every Produce. This loop accepts the 
 leaves the others to it. Its tables map the bytes of a size to the distance to the next field.
 """
 
-from __future__ import annotations
-
 from itertools import chain, islice, product
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Decompresses and compresses in short steps, for work that must not hold its caller for long."""
 
-from __future__ import annotations
-
 import zlib
 from functools import partial
 from typing import TYPE_CHECKING

@@ -8,8 +8,6 @@ from the first one's, and with LogAppendTime all have the timestamp of the batch
 read and served, but never appended: see `up_conversion` and `down_conversion`.
 """
 
-from __future__ import annotations
-
 import struct
 import zlib
 from typing import TYPE_CHECKING, NamedTuple

@@ -6,8 +6,6 @@ looked at. Producers of format 0 wrote a wrong checksum of the header (KAFKA-316
 not checked.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import TYPE_CHECKING
 

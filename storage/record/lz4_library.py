@@ -3,8 +3,6 @@
 The package lz4 has no wheels for Python 3.15. Both accept and refuse the same blocks.
 """
 
-from __future__ import annotations
-
 from functools import cache, partial
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Rewrites a valid batch of format 2 with another codec, in short steps."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.storage.errors import InvalidRecord

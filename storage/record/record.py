@@ -4,8 +4,6 @@ A record has its length, attributes (none in use), timestamp delta, offset delta
 headers. All sizes are zigzag varints, and -1 is null (DefaultRecord).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.storage.errors import InvalidRecord

@@ -10,8 +10,6 @@ Compiled code still checks every index, but an `i64` wraps around. So only posit
 Reading raises IndexError if the payload ends early, and ValueError if a field is malformed.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, Protocol
 
 if TYPE_CHECKING:

@@ -4,8 +4,6 @@ The compiled copy is used only if it was built from the `scanner.py` that lies b
 in a checkout takes effect at once.
 """
 
-from __future__ import annotations
-
 import os
 import zlib
 from importlib import import_module

@@ -5,8 +5,6 @@ qualify: format 2, one record, uncompressed, not control, no producer, no header
 any other batch, which `batch` then parses or rejects.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -4,8 +4,6 @@ The payload passes through a window. The whole records in it go to the scanner t
 that is larger than the window is checked field by field, and its key and values are passed over.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .batch import NO_TIMESTAMP, oversized

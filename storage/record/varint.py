@@ -4,8 +4,6 @@ An int32 takes at most five bytes, an int64 at most ten. Bits of the last byte b
 ignored, as in Kafka (ByteUtils).
 """
 
-from __future__ import annotations
-
 VARINT_BYTES_MAX = 5
 VARLONG_BYTES_MAX = 10
 _INT32_BITS = (1 << 32) - 1

@@ -4,8 +4,6 @@ Raises CorruptBatch if the bytes cannot be divided into batches, and UnknownForm
 later format. The contents of the batches are not checked.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING
 

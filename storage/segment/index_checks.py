@@ -4,8 +4,6 @@ An index that lost whole entries, or is an older copy, passes Kafka's sanity che
 index makes the segment look older than it is, so retention would delete it early.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 

@@ -9,8 +9,6 @@ damage. Only a recovery of unsynced segments overwrites their indexes in place, 
 repeats it if it is interrupted.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

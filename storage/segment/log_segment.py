@@ -5,8 +5,6 @@ and reads its size and its indexes, only when they are needed. So a broker with 
 starts without touching them. The callers are responsible for offsets, rolls and recovery.
 """
 
-from __future__ import annotations
-
 import logging
 import struct
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """The segments of one log, ordered by base offset. There is always an active one, the last."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from typing import TYPE_CHECKING
 

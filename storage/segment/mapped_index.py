@@ -6,8 +6,6 @@ entries, because closing an index trims it. After an unclean stop, recovery rebu
 the log file.
 """
 
-from __future__ import annotations
-
 import mmap
 from typing import TYPE_CHECKING, ClassVar
 

@@ -6,8 +6,6 @@ batch at the position. While its segment is active, the file is as large as the 
 zeros behind the entries. A roll or close trims it.
 """
 
-from __future__ import annotations
-
 import struct
 
 from .mapped_index import MappedIndex

@@ -4,8 +4,6 @@ As in Kafka, the offset and time indexes get an entry after every `index.interva
 the entry is reserved before the batches are written, so that nothing can fail after that write.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.storage import file_names

@@ -1,7 +1,5 @@
 """Says what a partition's directory holds, for a message that asks an operator to give one up."""
 
-from __future__ import annotations
-
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 

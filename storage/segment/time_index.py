@@ -5,8 +5,6 @@ last offset of the batch that has it, relative to the segment's base (int32). Ti
 strictly. The file is sized and trimmed as that of the offset index.
 """
 
-from __future__ import annotations
-
 import struct
 
 from .mapped_index import MappedIndex

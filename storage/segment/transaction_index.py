@@ -9,8 +9,6 @@ start tell them apart without reading the segment. It is created before the firs
 the index's CRC-32C (uint32) when the segment is rolled or closed. Release 0.10.0 leaves it empty.
 """
 
-from __future__ import annotations
-
 import struct
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple

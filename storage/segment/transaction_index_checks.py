@@ -4,8 +4,6 @@ A marker needs an entry only if the log still has records of its transaction. Co
 those first, and keeps the marker for `delete.retention.ms`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage import file_names

@@ -1,7 +1,5 @@
 """The command: its options, the rounds of each part, and what it prints and writes."""
 
-from __future__ import annotations
-
 import argparse
 import dataclasses
 import os

@@ -1,7 +1,5 @@
 """The CPU cost of a small request with 10,000 ACLs, and the stall of a large DeleteAcls."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from statistics import median
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Create hundreds of topics, wait for their leaders, and write to each once."""
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The cost of --check. Apache Kafka has nothing to compare with."""
 
-from __future__ import annotations
-
 import time
 from statistics import median
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Compaction of a 1 GB log: how long it takes, and how it affects other clients."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from itertools import cycle, islice

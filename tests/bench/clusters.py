@@ -1,7 +1,5 @@
 """Clusters of three: how long clients pause in a failover, and what replication costs."""
 
-from __future__ import annotations
-
 import random
 import sys
 from contextlib import ExitStack

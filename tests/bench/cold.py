@@ -1,7 +1,5 @@
 """A consumer that reads uncached data from the disk, and its effect on another client."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The brokers that are compared: how each is prepared, and which rows it can run."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex

@@ -5,8 +5,6 @@
 Prints JSON: records, value bytes, and the seconds from the assignment to the last record.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

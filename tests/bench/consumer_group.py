@@ -1,7 +1,5 @@
 """The cost of a consumer group's idle members (KIP-848)."""
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack
 from functools import partial

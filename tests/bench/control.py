@@ -1,7 +1,5 @@
 """The fixture's start and stop, resets and snapshots. Apache Kafka has nothing to compare with."""
 
-from __future__ import annotations
-
 import time
 from functools import partial
 from statistics import median

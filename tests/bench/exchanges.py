@@ -4,8 +4,6 @@ The client is a Java program that sends prepared bytes (`java/Exchanges.java`). 
 CPU use. If it saturates a core in most rounds, the figure would measure the client, and is refused.
 """
 
-from __future__ import annotations
-
 import atexit
 import functools
 import os

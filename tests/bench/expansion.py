@@ -1,7 +1,5 @@
 """Small Produce requests that decompress to many bytes: how long they hold up another client."""
 
-from __future__ import annotations
-
 import json
 import time
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """The results of a scenario: a value for each of its rows, and series for the plots."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ Batches come from kafka-python's builder, frames are Produce v7 and Fetch v4, wh
 than `struct`: nothing of kbroker stands on the client's side.
 """
 
-from __future__ import annotations
-
 import struct
 import time
 

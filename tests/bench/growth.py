@@ -4,8 +4,6 @@ The probe is always the same: one batch of 64 KB at a time, on a partition of it
 latency at the end divided by that at the beginning.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Small keyed records, for which a broker's work on each record counts most."""
 
-from __future__ import annotations
-
 import shlex
 import time
 from contextlib import contextmanager

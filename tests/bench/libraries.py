@@ -1,7 +1,5 @@
 """How fast the libraries for Java, Go and Node start brokers, beside Spring's embedded Kafka."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """The load for measurements: Java's producer and a few small clients of our own."""
 
-from __future__ import annotations
-
 import json
 import struct
 import subprocess

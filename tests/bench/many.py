@@ -1,7 +1,5 @@
 """Many partitions and topics: a start with them, and their creation."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

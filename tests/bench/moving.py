@@ -1,7 +1,5 @@
 """The CPU that commands, seeds and test operations need for many records, beside librdkafka."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

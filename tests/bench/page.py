@@ -1,7 +1,5 @@
 """Writes a measured part into its page, between `<!-- NAME -->` and `<!-- /NAME -->`."""
 
-from __future__ import annotations
-
 import os
 import platform
 import re

@@ -3,8 +3,6 @@
 Titles and methods name the sizes of `Sizes()`, so only those may be written to a page.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

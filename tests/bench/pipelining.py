@@ -7,8 +7,6 @@ seconds until the last one or until the limit, and the median delay in ms. What 
 at the limit counts with its delay so far.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -4,8 +4,6 @@ On a transparent ground and in colours that can be read on white as on black. Th
 the same bytes: no dates, no random ids, text as text.
 """
 
-from __future__ import annotations
-
 from statistics import median
 from typing import TYPE_CHECKING, Any
 

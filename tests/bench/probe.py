@@ -1,7 +1,5 @@
 """One client that appends and fetches batches, one at a time, and takes the time of each."""
 
-from __future__ import annotations
-
 import gc
 import time
 from itertools import repeat

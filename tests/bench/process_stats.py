@@ -1,7 +1,5 @@
 """CPU time and resident memory of a process with its children, from /proc."""
 
-from __future__ import annotations
-
 import os
 import threading
 import time

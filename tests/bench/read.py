@@ -5,8 +5,6 @@
 Prints the bytes of records and the seconds.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 

@@ -1,7 +1,5 @@
 """The CPU that kbroker's own tools need to read a topic, beside kcat."""
 
-from __future__ import annotations
-
 import json
 import random
 import resource

@@ -1,7 +1,5 @@
 """Many partitions roll in one Produce: how long another client waits meanwhile."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """A row of the benchmarks, and the table of what was measured for some rows."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from statistics import median
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The benchmark's scenarios. Each measures some rows on a fresh broker."""
 
-from __future__ import annotations
-
 import time
 from contextlib import nullcontext
 from functools import partial

@@ -1,7 +1,5 @@
 """The CPU of records with a schema beside that of a script, and of a subject's new version."""
 
-from __future__ import annotations
-
 import json
 import random
 import resource

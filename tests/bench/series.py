@@ -1,7 +1,5 @@
 """Series of tests: with the fixtures of kbroker, or on any other broker."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -4,8 +4,6 @@ The commands are run one after the other, against a broker that the session star
 terminal of its own; what they print is what the picture shows. Port 9092 must be free.
 """
 
-from __future__ import annotations
-
 import os
 import pty
 import re

@@ -1,7 +1,5 @@
 """Ten of Java's share consumers read a backlog of 1 KB records from one partition."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 from pathlib import Path

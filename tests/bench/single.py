@@ -6,8 +6,6 @@ Prints JSON: milliseconds that the first FIRST took together, and the percentile
 that follow WARM_UP more. ACKS is -1 for all. HOST:PORT leads partition 0 of the topic.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import sys

@@ -1,7 +1,5 @@
 """The amount of work in a benchmark run."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 HEADLINE_ROUNDS = 5  # the README repeats these figures

@@ -1,7 +1,5 @@
 """What ordinary clients get from brokers that sync each write to a laptop's disk."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING

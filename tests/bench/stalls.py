@@ -1,7 +1,5 @@
 """Small requests with large responses: how long another client waits meanwhile."""
 
-from __future__ import annotations
-
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack

@@ -4,8 +4,6 @@ curl sends the fewest requests that do the job, from one process over one connec
 the CPU time of the client and the broker together.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

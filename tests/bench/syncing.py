@@ -1,7 +1,5 @@
 """What it costs to sync each acks=all write, on kbroker and on Apache Kafka."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING

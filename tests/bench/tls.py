@@ -3,8 +3,6 @@
 Both brokers have an RSA 2048 certificate, and require one from clients.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 import subprocess

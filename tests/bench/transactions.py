@@ -1,7 +1,5 @@
 """Transactions: their rate and their CPU cost."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 import time

@@ -1,7 +1,5 @@
 """The cost of --control, --metrics and --registry. Apache Kafka has none of them."""
 
-from __future__ import annotations
-
 import json
 import time
 from contextlib import closing, contextmanager

@@ -1,7 +1,5 @@
 """The broker's CPU for work that spans many topics, partitions or keys."""
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack, closing, contextmanager
 from itertools import count

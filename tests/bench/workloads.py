@@ -1,7 +1,5 @@
 """The small requests that `exchanges` measures, as bytes for its Java client."""
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass
 from functools import partial

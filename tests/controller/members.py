@@ -3,8 +3,6 @@
 Messages travel in Kafka's wire format. Only those of a stopped node are lost.
 """
 
-from __future__ import annotations
-
 import random
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, NamedTuple, cast

@@ -1,7 +1,5 @@
 """Building blocks for controller tests: a cluster image, requests, a node on a simulated disk."""
 
-from __future__ import annotations
-
 import random
 from contextlib import asynccontextmanager
 from dataclasses import replace

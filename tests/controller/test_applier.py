@@ -1,7 +1,5 @@
 """Only committed records reach the metadata image and its listeners."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Bootstrap records take effect only after the first leader has copied them into the log."""
 
-from __future__ import annotations
-
 import os
 import random
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A whole controller on a simulated disk: startup, restarts, response order and snapshots."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Acknowledged metadata changes survive a power loss at any disk call."""
 
-from __future__ import annotations
-
 import os
 import random
 from contextlib import suppress

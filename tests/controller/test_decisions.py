@@ -1,7 +1,5 @@
 """The controller's decision table maps each API to the matching function."""
 
-from __future__ import annotations
-
 import re
 from inspect import isgeneratorfunction
 from typing import TYPE_CHECKING

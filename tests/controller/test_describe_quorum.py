@@ -1,7 +1,5 @@
 """DescribeQuorum, as the leader of one voter and of several sees its quorum."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Raft drivers of several voters: all apply the leader's records, even if one node fails."""
 
-from __future__ import annotations
-
 import random
 from contextlib import AsyncExitStack
 

@@ -1,7 +1,5 @@
 """The metadata image: replaying single records, deltas, snapshots and copies."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

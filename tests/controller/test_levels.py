@@ -1,7 +1,5 @@
 """The records that a controller writes at each metadata.version, and across an upgrade."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

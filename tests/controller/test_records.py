@@ -1,7 +1,5 @@
 """Metadata records against a log that Apache Kafka 4.3.0 wrote: same bytes, same meaning."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING

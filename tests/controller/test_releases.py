@@ -1,7 +1,5 @@
 """The names of metadata.version's levels, as each release of Apache Kafka has them."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.common.releases.release import DEFAULT, RELEASES, Release

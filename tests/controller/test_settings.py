@@ -1,7 +1,5 @@
 """The controller's default settings."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.config.broker_values import BROKER_KEYS

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from kbroker.controller.topic_names import invalid_topic_name

@@ -1,7 +1,5 @@
 """The table of cases: a request with three parts for each API."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Checks that a request took effect for its good parts, and not for the bad one."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.kit.batches import batch

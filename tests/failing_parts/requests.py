@@ -1,7 +1,5 @@
 """Builders of requests with three parts."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit.batches import batch

@@ -7,8 +7,6 @@ one of these. A call that concerns exactly one part is a seam, unless it catches
 instead, by the comment `_MARK` above it, so that it can be renamed.
 """
 
-from __future__ import annotations
-
 import ast
 import linecache
 import os

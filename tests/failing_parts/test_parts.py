@@ -4,8 +4,6 @@ Each API whose requests list items is sent three. Every broker function that is 
 middle item is then made to raise, one at a time.
 """
 
-from __future__ import annotations
-
 import errno
 import logging
 import struct

@@ -1,7 +1,5 @@
 """A broker, the setup for requests with several parts, and the error code of each part."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 

@@ -1,7 +1,5 @@
 """Random generators whose seed can be repeated."""
 
-from __future__ import annotations
-
 import random
 import time
 

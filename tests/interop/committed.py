@@ -1,7 +1,5 @@
 """Reads what is committed in a topic, until nothing more comes."""
 
-from __future__ import annotations
-
 import time
 
 from confluent_kafka import Consumer, TopicPartition

@@ -4,8 +4,6 @@ They are the faulty services of `mistakes` and the findings of `programs`. The j
 mistakes are left out, since only a service has essential faults.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections import Counter
 from functools import cache

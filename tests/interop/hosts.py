@@ -4,8 +4,6 @@ They are network namespaces of Linux, joined by a bridge, and all of it is gone 
 program that uses them calls `in_own_network` first, which takes root or user namespaces.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The options and the order of kbroker's own tests with other projects' software."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

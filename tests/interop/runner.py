@@ -4,8 +4,6 @@ A program is called with an empty `folder`, and returns a context manager. That 
 beside the program, and yields the keys of its `drill.toml`. The drill runs in the folder.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

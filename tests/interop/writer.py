@@ -6,8 +6,6 @@ that was given up, `error TEXT`. After SIGTERM it waits for what is under way, a
 `sent COUNT`.
 """
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

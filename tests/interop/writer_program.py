@@ -7,8 +7,6 @@ comes out in lines (see tests/interop/writer.py). SIGTERM ends it: what is under
 At SIGUSR1 it writes on stderr what the client last logged, and where its threads are.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import logging
 import signal

@@ -1,7 +1,5 @@
 """`kbroker.__version__` is the version in pyproject.toml."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 

@@ -11,8 +11,6 @@ nothing.
 it runs a directed test first.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

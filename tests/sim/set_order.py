@@ -6,8 +6,6 @@ again. Sort it, or keep a dict instead. Where the order changes nothing that any
 with `# type: ignore[set-order]`.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

@@ -17,8 +17,6 @@ had. This tries new seeds for an hour:
     python -m tests.sim.storm --long --from random --seconds 3600 --no-shrink
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import logging

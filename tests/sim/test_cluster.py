@@ -1,7 +1,5 @@
 """The simulator itself: runs repeat from a seed, and faults have the documented effect."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Which configs the simulation accepts as the reason for a removal, and which changes."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 
 import pytest

@@ -1,7 +1,5 @@
 """The simulated operator copes with what the cluster has done meanwhile."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

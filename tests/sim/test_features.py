@@ -1,7 +1,5 @@
 """A seed draws its features independently, and they change nothing else that it draws."""
 
-from __future__ import annotations
-
 import pytest
 
 from .faults.features import AGE, FULL_DISK, MISTAKES, RANDOM_TURNS

@@ -1,7 +1,5 @@
 """When the simulation accepts the loss of a committed record, and when it expects a warning."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial

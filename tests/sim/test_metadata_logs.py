@@ -1,7 +1,5 @@
 """The last comparison of the metadata logs waits for an election, but excuses no lost record."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """The text that each mutant of `tests.sim.mutants` replaces occurs once in the product."""
 
-from __future__ import annotations
-
 import pytest
 
 from .mutants import COPIED, MUTANTS, OF_CLEANINGS, OF_DIRECTED_TESTS, ROOT, Mutant

@@ -1,7 +1,5 @@
 """The model of a read_committed consumer reports a record that is read against its marker."""
 
-from __future__ import annotations
-
 import pytest
 
 from .checks.read_committed import markers_of, misread, skipped

@@ -1,7 +1,5 @@
 """The table of a simulation has a line for each place in the source that removes a log."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """A simulation excuses a stopped broker only for an injected error, while that lasts."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

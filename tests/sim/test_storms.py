@@ -4,8 +4,6 @@ KBROKER_STORM_S sets for how many seconds new seeds of each kind are tried, on t
 Without it, three nodes get a few fixed seeds. `python -m tests.sim.storm` tries many.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import re

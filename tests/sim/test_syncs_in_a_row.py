@@ -1,7 +1,5 @@
 """Syncs that do not depend on each other run together. Virtual time counts those in a row."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest

@@ -5,8 +5,6 @@
 This prints the first step at which the runs differ.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Writes keyed records to a log on a simulated disk, and compacts it in small steps."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 Base offset 7, leader epoch 5, producer 99 with epoch 3 and base sequence 11, records as in RECORDS.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode
 
 from kbroker.storage.record.builder import NewRecord

@@ -1,7 +1,5 @@
 """Log directories on a simulated disk, for the tests of this folder."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 from typing import TYPE_CHECKING

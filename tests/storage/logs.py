@@ -1,7 +1,5 @@
 """Logs on a simulated disk, and batches for them, for the tests of this folder."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import TYPE_CHECKING, Any
 

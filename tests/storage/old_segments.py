@@ -1,7 +1,5 @@
 """Segments with batches of formats 0, 1 and 2, and the records that they hold."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat.kit.old_batches import OldRecord, old_message, wrapped

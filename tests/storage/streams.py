@@ -4,8 +4,6 @@
 padding, garbage or another stream, be truncated, or have an unusual header. None means unreadable.
 """
 
-from __future__ import annotations
-
 import gzip
 import struct
 import zlib

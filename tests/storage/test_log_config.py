@@ -1,7 +1,5 @@
 """The default log config."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 
 import pytest

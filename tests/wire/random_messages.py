@@ -1,7 +1,5 @@
 """Random messages of any class at any version, with the edges of every type among them."""
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 from typing import TYPE_CHECKING, cast

@@ -1,7 +1,5 @@
 """Every class at every version: what is encoded is decoded again, and both codecs agree."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING
 

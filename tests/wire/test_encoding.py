@@ -1,7 +1,5 @@
 """The values that an encoder accepts and refuses, and how record sets pass through it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Request and response headers, also for unknown API keys and versions."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

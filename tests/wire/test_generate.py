@@ -1,7 +1,5 @@
 """The generator, on small definitions of our own."""
 
-from __future__ import annotations
-
 import json
 import zipfile
 from typing import TYPE_CHECKING

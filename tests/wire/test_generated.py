@@ -1,7 +1,5 @@
 """The generated message modules and tables."""
 
-from __future__ import annotations
-
 import inspect
 import keyword
 from pathlib import Path

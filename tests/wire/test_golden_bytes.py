@@ -1,7 +1,5 @@
 """Bytes that Apache Kafka 4.3.0 wrote. tests/interop/codecs compares every codec with its own."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

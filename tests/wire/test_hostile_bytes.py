@@ -1,7 +1,5 @@
 """Malicious bytes raise ProtocolError at once, without allocating the sizes that they claim."""
 
-from __future__ import annotations
-
 import tracemalloc
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Arrays and tagged sections that are longer than a release of Kafka decodes."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.wire import codec, reference

@@ -1,7 +1,5 @@
 """Kafka's text form of UUIDs; the pairs were made by org.apache.kafka.common.Uuid."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Varints against the definition, at every length."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -4,8 +4,6 @@ A scenario talks to one broker through a `Peer`, and runs once for each broker. 
 `quietly`. Everything else is a step that is compared.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from importlib import import_module
 from typing import TYPE_CHECKING

@@ -2,8 +2,6 @@
 reassignments, config resources and unregistering brokers.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.classic_members import await_coordinator

@@ -1,7 +1,5 @@
 """Requests for everything: all topics, and all configs of a broker."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.config_requests import (

@@ -1,7 +1,5 @@
 """The legacy AlterConfigs, which removes the keys that a request omits."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.config_requests import (

@@ -1,7 +1,5 @@
 """ApiVersions and DescribeCluster."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential import config_requests

@@ -1,7 +1,5 @@
 """SCRAM users. Logins and delegation tokens are compared in `tests/interop/authentication`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario

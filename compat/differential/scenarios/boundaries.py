@@ -4,8 +4,6 @@ The requests are made from the protocol's definitions: each list has one element
 turn is empty, null, the smallest, the largest, -1 or a name that does not exist.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.classic_members import await_coordinator

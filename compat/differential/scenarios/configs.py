@@ -1,7 +1,5 @@
 """DescribeConfigs and IncrementalAlterConfigs: topics, brokers, groups, and wrong resources."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.config_requests import (

@@ -1,7 +1,5 @@
 """Consumer groups of KIP-848: every state, every error, offsets by member epoch."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.differential.classic_members import probe_commit

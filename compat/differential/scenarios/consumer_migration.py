@@ -1,7 +1,5 @@
 """Groups that change between the classic protocol and that of KIP-848."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.classic_members import Member

@@ -1,7 +1,5 @@
 """Replica placement on a broker whose log directories are all cordoned (KIP-1066)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.config_requests import BROKER, DELETE, SET, alter, node_id

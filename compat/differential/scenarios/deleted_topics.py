@@ -1,7 +1,5 @@
 """Data requests for a deleted topic, and for a new topic of the same name."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

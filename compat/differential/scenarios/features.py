@@ -1,7 +1,5 @@
 """UpdateFeatures, the quorum's voters, and the telemetry APIs, which are not advertised."""
 
-from __future__ import annotations
-
 from hashlib import md5
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Fetch without sessions: offsets, limits, waiting, epochs, isolation, topics that are wrong."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario

@@ -1,7 +1,5 @@
 """Fetch sessions (KIP-227): opened, used, changed, closed and misused, and recreated topics."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario

@@ -5,8 +5,6 @@ For every API version, the smallest request is truncated at each byte, has each 
 order or too long. Wrong headers and sizes follow.
 """
 
-from __future__ import annotations
-
 import struct
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple

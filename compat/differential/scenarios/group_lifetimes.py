@@ -1,7 +1,5 @@
 """The requests that create or remove a group on the side, and members that leave together."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.classic_members import Member, await_coordinator

@@ -1,7 +1,5 @@
 """OffsetCommit, OffsetFetch, OffsetDelete, DeleteGroups and ListGroups."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.classic_members import Member, await_coordinator, probe_commit

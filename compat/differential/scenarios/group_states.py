@@ -4,8 +4,6 @@ The states are Dead, Empty, PreparingRebalance, CompletingRebalance and Stable. 
 change the state gets a fresh group.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.classic_members import Member, await_coordinator

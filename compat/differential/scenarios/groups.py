@@ -1,7 +1,5 @@
 """Groups of the classic protocol: refusals, a lone member at each version, and every state."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.classic_members import Member, await_coordinator, await_group

@@ -1,7 +1,5 @@
 """InitProducerId and idempotent produces: the duplicate window, gaps and epochs."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario

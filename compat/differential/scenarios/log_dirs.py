@@ -4,8 +4,6 @@ With one log directory there is nowhere to move to, and the errors are compared;
 same number on both sides) a partition moves too.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario

@@ -1,7 +1,5 @@
 """Metadata and DescribeTopicPartitions: topics by name, by id, none and wrong ones."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario

@@ -1,7 +1,5 @@
 """ListOffsets and OffsetForLeaderEpoch: every special value, times, epochs, wrong partitions."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import TYPE_CHECKING
 

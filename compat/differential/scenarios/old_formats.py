@@ -1,7 +1,5 @@
 """Record formats 0 and 1: Produce v0-2 and Fetch v0-3, in releases that have these versions."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario

@@ -1,7 +1,5 @@
 """Produce: versions, acks, codecs, topics and partitions that are wrong, batches that are wrong."""
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING
 

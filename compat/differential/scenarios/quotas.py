@@ -1,7 +1,5 @@
 """AlterClientQuotas and DescribeClientQuotas, for entities that no client of a scenario has."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.client.admin.quotas import Entity, alteration_request

@@ -1,7 +1,5 @@
 """ShareFetch and ShareAcknowledge: sessions, acquisition, acknowledgements and delivery counts."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.differential.scenarios import scenario

@@ -1,7 +1,5 @@
 """Share groups: members, offsets, the share coordinator, and unusual field values."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Static members (KIP-345): restarts of followers and leaders, fencing, removal by instance."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.classic_members import Member, await_coordinator

@@ -3,8 +3,6 @@
 No step leaves the assignor a choice between equally good members, where the brokers may differ.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.differential.classic_members import await_group

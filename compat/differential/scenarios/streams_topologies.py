@@ -1,7 +1,5 @@
 """The topologies of streams groups: internal topics, copartitioning, updates and errors."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.differential.consumer_members import Stage

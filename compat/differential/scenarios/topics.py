@@ -1,7 +1,5 @@
 """CreateTopics, DeleteTopics and CreatePartitions: valid, wrong, mixed, and one after another."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Transactions: each of their APIs at each version, in each state that a transaction can be in."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.classic_members import await_coordinator, probe_commit

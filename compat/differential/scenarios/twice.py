@@ -5,8 +5,6 @@ which entry counts, whether both get a result, and in which order. Requests that
 state are in `twice_records`, `twice_groups` and `twice_admin`, which check the effect.
 """
 
-from __future__ import annotations
-
 from copy import deepcopy
 from fnmatch import fnmatchcase
 from functools import partial

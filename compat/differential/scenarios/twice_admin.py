@@ -1,7 +1,5 @@
 """Duplicate topics, partitions, replicas, resources and keys in admin requests."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.config_requests import (

@@ -1,7 +1,5 @@
 """Duplicate groups, members, topics, keys and assignments in group requests, and their effect."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.classic_members import Member, await_coordinator, probe_commit

@@ -1,7 +1,5 @@
 """Duplicate topics and partitions in produce, fetch and offset requests, and their effect."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.scenarios import scenario

@@ -1,11 +1,9 @@
 """Puts a rule in front of a handler, and offers the steps that all rules share."""
 
-from __future__ import annotations
-
 from copy import copy
 from enum import Enum, auto
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.requests.api import IN_HANDLER, OPEN, Api
 from kbroker.broker.requests.authorized_operations import NOT_ASKED
@@ -25,7 +23,7 @@ if TYPE_CHECKING:
     from kbroker.wire.message import Message
 
 
-AccessRule: TypeAlias = "Callable[[Any, Call], Result]"
+type AccessRule = Callable[[Any, Call], Result]
 
 TOPIC: Final = AclResource.TOPIC
 GROUP: Final = AclResource.GROUP

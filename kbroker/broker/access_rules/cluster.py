@@ -1,7 +1,5 @@
 """Rules of the APIs that need a right on the cluster. Source: KafkaApis, ControllerApis."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.handlers.describe_cluster import check_controllers_register

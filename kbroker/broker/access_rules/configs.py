@@ -1,7 +1,5 @@
 """Rules of the APIs that read and change configurations. Source: ConfigHelper, ControllerApis."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.requests.parts import filled

@@ -1,7 +1,5 @@
 """Rules of the APIs of consumer groups (KIP-848). Source: KafkaApis."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.modern.sizes import check_subscription

@@ -1,7 +1,5 @@
 """Rules of the APIs that find, join, describe and delete groups. Source: KafkaApis."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.handlers import find_coordinator as finding

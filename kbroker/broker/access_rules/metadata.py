@@ -1,7 +1,5 @@
 """Rules of the APIs that describe topics. A refusal does not show whether the topic exists."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.handlers import describe_topic_partitions

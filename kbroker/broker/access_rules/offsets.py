@@ -1,7 +1,5 @@
 """Rules of the APIs for committed offsets: first the group, then each topic. Source: KafkaApis."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.handlers import offset_commit, txn_offset_commit

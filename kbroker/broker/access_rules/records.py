@@ -1,7 +1,5 @@
 """Rules of the APIs that write, locate and delete records. Source: KafkaApis."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from kbroker.broker.requests.refused_batches import RefusedBatch

@@ -1,7 +1,5 @@
 """Rules of the APIs of share groups (KIP-932). Source: KafkaApis."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.group.modern.sizes import check_subscription

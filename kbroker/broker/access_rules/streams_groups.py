@@ -1,7 +1,5 @@
 """Rules of the APIs of streams groups (KIP-1071). Source: KafkaApis."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.streams.topology import named_topics

@@ -4,8 +4,6 @@ A topic that a request names twice is passed on unchecked, because the controlle
 duplicate, as Kafka does before it authorizes. Source: ControllerApis.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 

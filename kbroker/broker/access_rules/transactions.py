@@ -1,7 +1,5 @@
 """Rules of the APIs for producer ids and transactions. Source: KafkaApis."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.requests.results import completed

@@ -4,8 +4,6 @@ its transaction (KIP-98).
 v2 PRODUCER_FENCED
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.transaction.rules import ProducerAndEpoch

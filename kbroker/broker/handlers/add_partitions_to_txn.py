@@ -6,8 +6,6 @@ transactions, either to add partitions on a producer's behalf or to verify that 
 v2 PRODUCER_FENCED - v4 several transactions, verification - v5 TRANSACTION_ABORTABLE
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.transaction.rules import ProducerAndEpoch

@@ -4,8 +4,6 @@ Decided in `controller/voter_changes.py`.
 v1 whether to wait for the commit (KIP-1186)
 """
 
-from __future__ import annotations
-
 from kbroker.broker.requests.forward import forward
 
 handle = forward

@@ -7,8 +7,6 @@ v2 flexible
 Source: ConfigAdminManager.preprocess of the legacy request.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import refusal

@@ -4,8 +4,6 @@ Decided in `controller/state/reassignments.py`.
 v1 may refuse to change the replication factor (KIP-860)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward

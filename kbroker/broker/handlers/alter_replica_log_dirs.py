@@ -7,8 +7,6 @@ exist yet gets an error, and will be created in that directory.
 v2 flexible
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

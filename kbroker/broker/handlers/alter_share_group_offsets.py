@@ -3,8 +3,6 @@
 This also erases the delivery counts and acknowledgements of these partitions.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.refusal import refuse_with_message

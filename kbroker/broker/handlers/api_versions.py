@@ -8,8 +8,6 @@ v3 client software name and version (KIP-511), features (KIP-584) - v4 features 
 bootstrap addresses (KIP-1242)
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

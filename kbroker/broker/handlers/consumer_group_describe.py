@@ -4,8 +4,6 @@
 v1 the protocol of each member (KIP-1099)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.types import CONSUMER

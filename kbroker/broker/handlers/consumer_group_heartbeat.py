@@ -4,8 +4,6 @@ learns its assignment (KIP-848).
 v1 regular expressions, and member ids that the client generates (KIP-1082)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.coordinators.group.modern.sizes import check_subscription

@@ -1,7 +1,5 @@
 """CreateAcls (key 30), v0-3: adds ACLs. Decided in `controller/state/acls.py`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward

@@ -4,8 +4,6 @@ Decided in `controller/state/delegation_tokens.py`.
 v2 flexible - v3 for another owner, which needs CreateTokens on that user (KIP-373)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward

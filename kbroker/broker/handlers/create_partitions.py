@@ -6,8 +6,6 @@ this broker have leaders.
 v2 flexible
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward

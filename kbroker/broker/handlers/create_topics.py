@@ -8,8 +8,6 @@ v4 -1 for the default number of partitions and replicas (KIP-464) - v5 configs i
 (KIP-525), flexible - v7 topic ids (KIP-516)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward

@@ -3,8 +3,6 @@
 v3 a message beside each error (KIP-1331), which only a plugin of a broker fills
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.types import SHARE

@@ -7,8 +7,6 @@ that to its disk. Source: DelayedDeleteRecords.
 v1 no change in content - v2 flexible
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

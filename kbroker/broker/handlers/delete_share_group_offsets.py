@@ -1,7 +1,5 @@
 """DeleteShareGroupOffsets (key 92), v0: deletes an empty share group's state for some topics."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.group_leadership import require_leadership

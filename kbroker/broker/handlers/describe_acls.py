@@ -1,7 +1,5 @@
 """DescribeAcls (key 29), v0-3: the ACLs that a filter selects, from this node's metadata."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.services import CloseConnection, NodeContext

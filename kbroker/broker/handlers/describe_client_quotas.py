@@ -3,8 +3,6 @@
 Source: ClientQuotasImage.describe.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.common.java_order import hash_map_key, hash_map_order, string_hash

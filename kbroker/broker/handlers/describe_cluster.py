@@ -4,8 +4,6 @@ admin requests.
 v1 endpoint types (KIP-919) - v2 fenced brokers (KIP-1073)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED

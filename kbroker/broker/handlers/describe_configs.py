@@ -4,8 +4,6 @@ all brokers, of groups, and of client metrics subscriptions.
 v1 sources and synonyms (KIP-226) - v3 types and documentation (KIP-569)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import refusal

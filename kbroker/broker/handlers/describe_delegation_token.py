@@ -5,8 +5,6 @@ Without an authorizer it sees all, as in Kafka. Source: DelegationTokenManager.f
 v2 flexible - v3 the requester (KIP-373)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.common.security.principal import Principal

@@ -4,8 +4,6 @@ v3 authorized operations (KIP-430) - v4 static members (KIP-345) - v6 GROUP_ID_N
 unknown group, which earlier versions report as a dead one (KIP-1043)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.requests.authorized_operations import set_group_operations

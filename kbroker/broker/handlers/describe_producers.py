@@ -1,7 +1,5 @@
 """DescribeProducers (key 61), v0 (KIP-664): producer state, on leaders and followers alike."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import refusal

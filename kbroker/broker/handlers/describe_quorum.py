@@ -4,8 +4,6 @@ Answered in `controller/describe_quorum.py` from what the leader of the quorum k
 v1 when each was last heard of (KIP-836) - v2 directory ids, listeners and messages (KIP-853)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.requests.forward import forward

@@ -3,8 +3,6 @@
 v1 the lag (KIP-1226)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import refusal

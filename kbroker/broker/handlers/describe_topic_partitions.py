@@ -4,8 +4,6 @@ A page has at most `response_partition_limit` partitions, and at most
 `max.request.partition.size.limit`. Its cursor says where the next page starts.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from typing import TYPE_CHECKING, NamedTuple
 

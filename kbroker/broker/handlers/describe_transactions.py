@@ -1,7 +1,5 @@
 """DescribeTransactions (key 65), v0 (KIP-664): what the coordinator knows of transactional ids."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire.messages.describe_transactions import (

@@ -3,8 +3,6 @@
 A request without users asks for all. Source: ScramImage.describe.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from operator import attrgetter
 from typing import TYPE_CHECKING

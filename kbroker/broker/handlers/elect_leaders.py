@@ -4,8 +4,6 @@ Decided in `controller/state/elect_leaders.py`.
 v1 unclean elections, top-level error code (KIP-460) - v2 flexible
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward

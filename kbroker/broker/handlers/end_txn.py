@@ -6,8 +6,6 @@ the response.
 v2 PRODUCER_FENCED - v5 the producer id and epoch of the next transaction (KIP-890)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.transaction.rules import ProducerAndEpoch

@@ -3,8 +3,6 @@
 A controller that is not active says so in the response to the envelope, whatever it holds.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import replace
 from typing import TYPE_CHECKING

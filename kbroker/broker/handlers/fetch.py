@@ -13,8 +13,6 @@ v7 fetch sessions (KIP-227) - v11 rack (KIP-392) - v12 diverging epoch (KIP-595)
 (KIP-853) - v18 high watermark (KIP-1166)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

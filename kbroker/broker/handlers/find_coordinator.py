@@ -3,8 +3,6 @@
 v1 key types and error messages - v4 several keys (KIP-699) - v6 share groups (KIP-932)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

@@ -3,8 +3,6 @@
 It is not advertised, because kbroker has no reporter that takes the metrics (`telemetry.py`).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.storage.record.compression import Codec

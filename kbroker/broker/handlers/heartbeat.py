@@ -4,8 +4,6 @@ rebalances.
 v3 static members (KIP-345)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:

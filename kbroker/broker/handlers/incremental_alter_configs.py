@@ -8,8 +8,6 @@ v1 flexible
 Source: ConfigAdminManager, RuntimeLoggerManager.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

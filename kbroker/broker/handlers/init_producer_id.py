@@ -7,8 +7,6 @@ producer.
 v3 the producer sends its current id and epoch - v4 PRODUCER_FENCED
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.transaction.rules import ProducerAndEpoch

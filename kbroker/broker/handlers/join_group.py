@@ -4,8 +4,6 @@ v1 rebalance timeout - v4 MEMBER_ID_REQUIRED (KIP-394) - v5 static members (KIP-
 type (KIP-559) - v8 reason (KIP-800) - v9 skip assignment (KIP-814)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.group.classic.join_rules import Client

@@ -3,8 +3,6 @@
 v3 several members, static ones by their instance id (KIP-345) - v5 reason (KIP-800)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.requests.results import completed

@@ -4,8 +4,6 @@ v0 only client metrics subscriptions; its name is ListClientMetricsResources (KI
 of resources (KIP-1142)
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Final
 

@@ -3,8 +3,6 @@
 v4 filter by state (KIP-518) - v5 filter by type (KIP-848)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

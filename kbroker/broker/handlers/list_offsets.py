@@ -9,8 +9,6 @@ timestamp (KIP-734) - v8 earliest local (KIP-405) - v9 latest tiered (KIP-1005) 
 (KIP-1075) - v11 earliest pending upload (KIP-1023)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.errors import refusal

@@ -3,8 +3,6 @@
 Decided in `controller/state/reassignments.py`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward

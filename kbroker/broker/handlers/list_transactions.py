@@ -3,8 +3,6 @@
 v1 by how long they have been open (KIP-994) - v2 by a regular expression (KIP-1152)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

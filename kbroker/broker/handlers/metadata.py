@@ -8,8 +8,6 @@ replicas (KIP-112) - v6 LISTENER_NOT_FOUND - v7 leader epochs (KIP-320) - v8 aut
 (KIP-430) - v12 topics by id (KIP-516) - v13 rebootstrap (KIP-1102)
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from itertools import islice

@@ -5,8 +5,6 @@ v2-4 have a retention time of their own - v6 leader epoch (KIP-320) - v7 static 
 v9 GROUP_ID_NOT_FOUND - v10 topic ids (KIP-848)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.group.errors import commit_error

@@ -2,8 +2,6 @@
 the group reads.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.group_leadership import require_leadership

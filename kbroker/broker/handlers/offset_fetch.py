@@ -5,8 +5,6 @@ v2 all topics, an error code for the group - v5 leader epoch (KIP-320) - v7 requ
 - v8 several groups (KIP-709) - v9 member of a consumer group (KIP-848) - v10 topic ids
 """
 
-from __future__ import annotations
-
 from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final

@@ -5,8 +5,6 @@ request that names another current leader epoch than the partition has is refuse
 the log does not know yet, the epoch and the offset in the answer are -1.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import refusal

@@ -7,8 +7,6 @@ A converted response is built in memory, so it ends with the batch that reaches
 CONVERTED_BYTES_MAX or CONVERTED_ENTRIES_MAX. Only `Services.conversions` are built at a time.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 

@@ -6,8 +6,6 @@ A large request is converted and appended in parts, in turns. Each part is a req
 and their responses are joined.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, NamedTuple
 

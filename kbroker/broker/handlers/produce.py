@@ -17,8 +17,6 @@ v7 zstd (KIP-110) - v8 record errors (KIP-467) - v10 leader hints (KIP-951) - v1
 TRANSACTION_ABORTABLE - v12 adds partitions to the transaction (KIP-890) - v13 topic ids (KIP-516)
 """
 
-from __future__ import annotations
-
 from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple

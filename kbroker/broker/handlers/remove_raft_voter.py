@@ -3,8 +3,6 @@
 Answered in `controller/voter_changes.py`.
 """
 
-from __future__ import annotations
-
 from kbroker.broker.requests.forward import forward
 
 handle = forward

@@ -4,8 +4,6 @@ Decided in `controller/state/delegation_tokens.py`.
 v2 flexible
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward

@@ -3,8 +3,6 @@
 v1 session lifetime (KIP-368) - v2 flexible
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire.errors import ErrorCode

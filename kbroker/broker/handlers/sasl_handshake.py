@@ -4,8 +4,6 @@ A request gets here on a listener without SASL, or in a session that cannot be r
 v1 tokens follow in SaslAuthenticate requests (KIP-152)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire.errors import ErrorCode

@@ -3,8 +3,6 @@
 v2 the renewal of locks (KIP-1222)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.leaders import add_share_leaders

@@ -1,7 +1,5 @@
 """ShareGroupDescribe (key 77), v1: the epochs, members and assignments of share groups."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.types import SHARE

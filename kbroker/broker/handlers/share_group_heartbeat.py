@@ -1,7 +1,5 @@
 """ShareGroupHeartbeat (key 76), v1: a member joins, stays in or leaves a share group (KIP-932)."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ ReadShareGroupStateSummary (key 87), v0-1
 v1 the number of finished records, for the lag (KIP-1226)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:

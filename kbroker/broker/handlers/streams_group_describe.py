@@ -4,8 +4,6 @@
 v1 the assignor's name (KIP-1357), and the topology description of a plugin (KIP-1331)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.group.types import STREAMS

@@ -4,8 +4,6 @@ streams group, and learns its tasks (KIP-1071). Creates the internal topics of i
 v1 the acceptable recovery lag, and the status MISSING_CLIENT_TAGS
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.group.types import STREAMS

@@ -5,8 +5,6 @@ Kafka hands the graph to a Java plugin, and has none by default. kbroker cannot 
 responds as Kafka does without a plugin. Clients send this only if a heartbeat asks them to.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.types import STREAMS

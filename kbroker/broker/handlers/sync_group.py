@@ -4,8 +4,6 @@ member gets its part of it.
 v3 static members (KIP-345) - v5 protocol type and name, which are mandatory (KIP-559)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.requests.results import completed

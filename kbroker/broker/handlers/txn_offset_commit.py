@@ -5,8 +5,6 @@ v2 leader epoch, COORDINATOR_LOAD_IN_PROGRESS - v3 member and generation (KIP-44
 TRANSACTION_ABORTABLE - v5 adds the group to the transaction (KIP-890) - v6 topic ids (KIP-1319)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.group.errors import commit_error

@@ -3,8 +3,6 @@
 Decided in `controller/state/controllers.py`.
 """
 
-from __future__ import annotations
-
 from kbroker.broker.requests.forward import forward
 
 handle = forward

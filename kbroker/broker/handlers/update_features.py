@@ -5,8 +5,6 @@ v1 upgrade types instead of allow_downgrade, validate_only (KIP-778) - v2 no res
 since either all of a request is changed or nothing (KIP-1022)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward

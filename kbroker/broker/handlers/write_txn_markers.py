@@ -4,8 +4,6 @@ leads (KIP-98), or an admin ends one that was left behind (KIP-664).
 v2 transaction version (KIP-890)
 """
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ If a replica is assigned several times, the last one counts. An assignment that 
 sent again, as is one that is repeated while its request is in flight. Source: AssignmentsManager.
 """
 
-from __future__ import annotations
-
 import logging
 from itertools import islice
 from typing import TYPE_CHECKING, Final

@@ -9,8 +9,6 @@ key or an aborted record. Followers obey this too, since they may lead later. A 
 is added later has a rule of its own (`replication/unfinished_copies.py`).
 """
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Logs errors of files. A shortage that affects all partitions is logged once."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING
 

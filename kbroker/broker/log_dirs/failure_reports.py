@@ -1,7 +1,5 @@
 """Paths at which a disk call failed, until the failure watch looks at their directories."""
 
-from __future__ import annotations
-
 import trio
 
 

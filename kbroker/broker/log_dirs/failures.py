@@ -6,8 +6,6 @@ until the next start. Kafka's LogDirFailureHandler takes it offline at once. The
 directory of the metadata log fails, or the last directory that worked.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from typing import TYPE_CHECKING, Final

@@ -9,8 +9,6 @@ removals wait in a heap, and logs and partitions add themselves to the next chec
 removed, and checkpoints written, in a thread.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

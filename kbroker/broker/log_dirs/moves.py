@@ -9,8 +9,6 @@ After a crash the copying continues from the valid part of the copy. If the cras
 exchange, only the copy may be left, and `LogStore.open` makes it the log.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final

@@ -5,8 +5,6 @@ that the metadata names, or that has the fewest logs. Only the path of a failed 
 until the next start. Source: LogManager.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from contextlib import suppress

@@ -10,8 +10,6 @@ coordinator's error can fail a client's transaction, even long after the disk ha
 gives up the whole directory at once. So do the coordinators here.
 """
 
-from __future__ import annotations
-
 import math
 from functools import cache
 from typing import TYPE_CHECKING, Final

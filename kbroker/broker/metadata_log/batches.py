@@ -3,8 +3,6 @@
 Source: RecordsBatchReader, BatchAccumulator.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.controller.raft.log import LogBatch

@@ -5,8 +5,6 @@ committed records could not be told from one that never committed them. The file
 place, and one that is missing, torn or old only knows less.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import TYPE_CHECKING, Final
 from zlib import crc32

@@ -4,8 +4,6 @@ These settings are in `bootstrap.checkpoint`, beside the metadata log, or since 
 log's snapshot up to offset 0. Source: Formatter, BootstrapDirectory.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.controller.bootstrap import (

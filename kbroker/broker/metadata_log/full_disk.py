@@ -1,7 +1,5 @@
 """Reports a full disk to the quorum as NoRoom, after which the quorum tries again later."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@
 Calls block; Trio is not used here. Source: KafkaMetadataLog.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from dataclasses import dataclass

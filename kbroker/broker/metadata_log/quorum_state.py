@@ -3,8 +3,6 @@
 Version 0 while kraft.version is 0, version 1 from 1 on (KIP-853). Source: FileQuorumStateStore.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.controller.raft.roles import ElectionState

@@ -5,8 +5,6 @@ all before the log is replayed. So an older release looks first at what it would
 bootstrap file, the latest snapshot, and the log after that snapshot.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import zip_longest
 from struct import Struct

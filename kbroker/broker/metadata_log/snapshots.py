@@ -4,8 +4,6 @@ The first number of the name is the offset at which the snapshot ends (exclusive
 epoch of its last record. Source: Snapshots, FileRawSnapshotWriter, FileRawSnapshotReader.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from typing import TYPE_CHECKING, Final

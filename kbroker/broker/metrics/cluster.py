@@ -4,8 +4,6 @@ Dashboards add these up, so each comes from one node: offsets from the partition
 rest from the active broker with the lowest id.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import address_text

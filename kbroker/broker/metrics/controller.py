@@ -1,7 +1,5 @@
 """The samples of a node's view of the metadata and of the quorum."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.controller.image.parts import LeaderRecovery

@@ -5,12 +5,10 @@ The JMX exporter's example rules for Kafka turn the MBean `kafka.server:type=T,n
 differ, a metric has their name as an alias. Topics and groups have the names of kafka_exporter.
 """
 
-from __future__ import annotations
-
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 # The name of the family, a suffix, the labels and the value. Plain, so that nodes can send it.
-Sample: TypeAlias = tuple[str, str, dict[str, str], float]
+type Sample = tuple[str, str, dict[str, str], float]
 
 
 class Family(NamedTuple):

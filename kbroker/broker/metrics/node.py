@@ -1,7 +1,5 @@
 """Turns the counters and the state of one running broker into samples."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Final

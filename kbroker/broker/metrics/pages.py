@@ -11,10 +11,8 @@ A scrape has 6 series for each replica and 7 for each partition, which are thus 
 instant.
 """
 
-from __future__ import annotations
-
 import marshal
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from kbroker.turns.driver import Turns
 
@@ -23,7 +21,7 @@ if TYPE_CHECKING:
 
     from .families import Sample
 
-    Bundles: TypeAlias = Iterator[Sequence[Sample]]
+    type Bundles = Iterator[Sequence[Sample]]
 
 # Samples and bundles together. A page ends with the bundle that reaches this.
 PAGE_ITEMS: Final = 256

@@ -1,7 +1,5 @@
 """The samples of a node's own process. Those that the system does not give are missing."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from typing import TYPE_CHECKING

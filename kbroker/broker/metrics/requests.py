@@ -3,8 +3,6 @@
 `RequestMeter.count` runs for every request, so it only adds. Scrapes sort and label.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final

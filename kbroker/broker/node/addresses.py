@@ -1,7 +1,5 @@
 """The listeners of a broker: read from its configuration, checked and bound."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 Nothing runs yet: `Broker` starts the parts in their order.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 

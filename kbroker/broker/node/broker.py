@@ -10,8 +10,6 @@ of the `async with`, requests in flight are answered, the logs are flushed and c
 is left running.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

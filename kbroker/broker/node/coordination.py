@@ -1,7 +1,5 @@
 """Creates the coordinators of a broker, and the parts that connect them to partitions."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """Errors that stop a broker, each with a sentence for the person who started it."""
 
-from __future__ import annotations
-
 
 class BrokerStopped(Exception):
     """The broker could not continue. The message is one sentence for the operator."""

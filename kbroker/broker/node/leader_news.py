@@ -4,8 +4,6 @@ Each cause gets one line, which names one partition and counts the others. Parti
 replica are omitted: they have a leader whenever their broker is up.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Lets a broker make sure that its metadata are current, before it deletes something by them."""
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

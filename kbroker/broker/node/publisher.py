@@ -12,8 +12,6 @@ tail, and truncation by epoch could not detect new records at those offsets.
 Source: BrokerMetadataPublisher.
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The quorum as the configuration describes it: its voters, its timeouts, and this node's part."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

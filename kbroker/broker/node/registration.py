@@ -4,8 +4,6 @@ A broker starts fenced. The controller unfences it when a heartbeat shows that t
 replayed its own registration, and no longer asks to be fenced. Source: BrokerLifecycleManager.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Creates the parts that keep a broker's replicas: their replication, placement and upkeep."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 

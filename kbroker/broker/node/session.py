@@ -9,8 +9,6 @@ Stalls count here, since the controller does not wait for a frozen process. So d
 since the monotonic one stands still while the machine sleeps.
 """
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Startup settings of a broker beyond its configuration."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ A start changes no stored topic unless it is told to, so this must come before r
 compaction run. `kbroker.local.cluster.topic_differences` warns of the harmless differences.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from typing import TYPE_CHECKING, Final

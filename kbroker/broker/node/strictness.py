@@ -8,8 +8,6 @@ A topic is reported as unknown only while the metadata image lacks it, so one th
 shown never vanishes.
 """
 
-from __future__ import annotations
-
 from copy import copy
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final, NoReturn

@@ -1,7 +1,5 @@
 """Creates topics for the broker itself: those it was started with, and internal ones."""
 
-from __future__ import annotations
-
 import logging
 from dataclasses import replace
 from functools import partial

@@ -5,8 +5,6 @@ truncated, and the high watermark may pass another record at the same offset. So
 `CommitFuture`, which knows the queue of its own leadership and never looks at the partition.
 """
 
-from __future__ import annotations
-
 import heapq
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """The counters that partitions raise while metrics are on."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields
 
 

@@ -1,7 +1,5 @@
 """Deletes records at a leader, and waits until all live replicas have deleted them too."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.storage.errors import DiskError, OffsetOutOfRange

@@ -15,8 +15,6 @@ leaders learn the time of the last such request when the partition changes or le
 Source: FetchSession, FetchSessionCacheShard.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import dataclass
 from operator import attrgetter

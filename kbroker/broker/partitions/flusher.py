@@ -10,8 +10,6 @@ has appended, so that all requests of that turn share it. The thread's callback 
 A flush that anything else asks for starts in the next pass.
 """
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 from typing import TYPE_CHECKING, Protocol

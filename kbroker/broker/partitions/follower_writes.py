@@ -1,7 +1,5 @@
 """Applies what a follower learns from its leader: records and offsets."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

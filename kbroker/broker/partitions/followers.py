@@ -9,8 +9,6 @@ the controller has removed it.
 Source: Partition, Replica.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from kbroker.controller.image.parts import LOST_DIRECTORY

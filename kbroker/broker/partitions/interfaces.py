@@ -4,8 +4,6 @@ This module and `partition.py` import each other, for types only, because a part
 interfaces and passes itself to them.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Protocol
 
 from kbroker.storage.log.owner import LogOwner

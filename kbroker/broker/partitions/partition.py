@@ -12,8 +12,6 @@ Three jobs are functions of modules above this one: `isr_upkeep` tracks a leader
 `follower_writes` writes a follower's log, and `deletion` serves DeleteRecords.
 """
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 from typing import TYPE_CHECKING

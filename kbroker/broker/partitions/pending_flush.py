@@ -1,7 +1,5 @@
 """What waits for the disk while a log has more unflushed records than `flush.messages` allows."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

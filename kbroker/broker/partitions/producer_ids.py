@@ -3,8 +3,6 @@
 Source: RPCProducerIdManager.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.wire.errors import ErrorCode, RequestError

@@ -6,8 +6,6 @@ record, so a producer or a follower seldom waits for that. A roll also waits for
 `flush.messages` demands.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The partitions of this broker, found by name or by topic id."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire.errors import ErrorCode, RequestError

@@ -6,8 +6,6 @@ are copied for them count, but only followers that are not in sync wait.
 Source: ReplicationQuotaManager.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """The dependencies shared by a broker's fetchers."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:

@@ -4,8 +4,6 @@ Only epochs decide the offset (KIP-101, KIP-279, KIP-595), never the high waterm
 may lie above or below what the leader has. Source: AbstractFetcherThread.getOffsetTruncationState.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

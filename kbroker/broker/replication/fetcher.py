@@ -10,8 +10,6 @@ fetcher gets another partition. One alarm serves both, so a round opens no cance
 Source: ReplicaFetcherThread, FetchSessionHandler.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from typing import TYPE_CHECKING, Final

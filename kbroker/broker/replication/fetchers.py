@@ -3,8 +3,6 @@
 Source: ReplicaFetcherManager.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

@@ -1,7 +1,5 @@
 """The state that a fetcher and its truncator keep for each replica."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Final
 

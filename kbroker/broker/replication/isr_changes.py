@@ -4,8 +4,6 @@ One request is in flight at a time, and changes are batched meanwhile. Source:
 DefaultAlterPartitionManager, ReplicaManager.maybeShrinkIsr.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from itertools import islice

@@ -1,7 +1,5 @@
 """Asks a leader where its log begins or ends, for a follower that is out of its range."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.client.errors import check

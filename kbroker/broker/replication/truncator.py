@@ -4,8 +4,6 @@ A truncated log must not be appended to before both are done: the fetcher waits 
 `save_until_done`, and any other writer for `settle`.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import ExitStack
 from typing import TYPE_CHECKING

@@ -12,8 +12,6 @@ adding is unfinished even if no epoch is named: its broker has missed an earlier
 A replica that could be elected is never emptied. Apache Kafka has no such rule.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.storage.errors import DiskError

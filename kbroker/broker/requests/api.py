@@ -1,7 +1,5 @@
 """A row of the API table: the versions of one API that the broker serves, and its functions."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, NamedTuple

@@ -3,8 +3,6 @@
 Bit n stands for the code n of AclOperation (Kafka's AclEntry.supportedOperations).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, Protocol
 
 if TYPE_CHECKING:

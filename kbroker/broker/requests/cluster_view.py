@@ -5,8 +5,6 @@ A view is made for one request, and looks each broker up once. The image changes
 response that takes several turns is built from copies (`freeze`, `copies`, `at_one_offset`).
 """
 
-from __future__ import annotations
-
 from copy import copy
 from functools import partial
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """Handles unknown topics in OffsetCommit and TxnOffsetCommit, without asking the coordinator."""
 
-from __future__ import annotations
-
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 

@@ -5,8 +5,6 @@ the partitions, so the wait needs no task. Any other handler that waits is a cor
 server wraps in a `DelayedCoroutine`. The purgatory (`server/purgatory.py`) completes both.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from math import inf
 from typing import TYPE_CHECKING, Any

@@ -7,8 +7,6 @@ A follower's Fetch ends the wait: `note_follower_fetch` lets the `Partition` adv
 watermark, whose `CommitQueue` then calls `wake`. The purgatory does the rest.
 """
 
-from __future__ import annotations
-
 from math import inf
 from typing import TYPE_CHECKING
 

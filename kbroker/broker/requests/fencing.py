@@ -1,7 +1,5 @@
 """The error for a stale producer epoch. Old clients do not know PRODUCER_FENCED (KIP-588)."""
 
-from __future__ import annotations
-
 from kbroker.wire.errors import ErrorCode
 
 

@@ -5,8 +5,6 @@ knows all about it already. `handlers/fetch.py` has the API's contract, and deci
 when to respond.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import code_of, refusal

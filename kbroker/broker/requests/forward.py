@@ -1,7 +1,5 @@
 """Sends to the controller the requests that it decides."""
 
-from __future__ import annotations
-
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Any
 

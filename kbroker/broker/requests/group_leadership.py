@@ -4,8 +4,6 @@ A response that needs a write is safe, since the write would not be committed. T
 that may need none: a read of offsets, or a deletion that finds nothing to delete.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .services import CloseConnection

@@ -1,7 +1,5 @@
 """Leader hints for clients that have asked the wrong broker (KIP-951)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.common.java_order import hash_map_order

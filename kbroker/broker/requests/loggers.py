@@ -4,8 +4,6 @@ Kafka's usual names are further names of kbroker's loggers, so names of one logg
 Loggers belong to the process. Brokers in the same process share them and their levels.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

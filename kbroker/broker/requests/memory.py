@@ -1,7 +1,5 @@
 """The memory of requests that are half received, or that wait."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 

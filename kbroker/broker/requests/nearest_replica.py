@@ -3,8 +3,6 @@
 Source: RackAwareReplicaSelector, ReplicaManager.findPreferredReadReplica.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

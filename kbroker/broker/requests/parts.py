@@ -1,7 +1,5 @@
 """Helpers for requests with several parts (topics, partitions, resources)."""
 
-from __future__ import annotations
-
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 

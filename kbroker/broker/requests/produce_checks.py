@@ -3,8 +3,6 @@
 Kafka makes them in KafkaApis, ProduceRequest.validateRecords and ReplicaManager.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import TYPE_CHECKING
 

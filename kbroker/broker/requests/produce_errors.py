@@ -1,7 +1,5 @@
 """Reports the failure of one partition of a Produce, with the fields that Kafka sets for it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import code_of, refusal

@@ -1,7 +1,5 @@
 """Passes nodes' own requests to the controller, and tracks which nodes are connected."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, cast
 

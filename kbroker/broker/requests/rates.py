@@ -4,8 +4,6 @@
 of them. Time is an argument. Source: org.apache.kafka.common.metrics.stats, SampledStat and Rate.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass
 

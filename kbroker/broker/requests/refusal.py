@@ -5,8 +5,6 @@ that makes it is in the API's row. It is the `refuse` of the handler's module if
 error code for each part of the request, and else the `refuse` of this module.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire.api_keys import API_TABLE

@@ -3,8 +3,6 @@
 librdkafka shows only the text of the error code, and a producer with acks=0 sees nothing.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final, NamedTuple
 

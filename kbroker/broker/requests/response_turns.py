@@ -1,7 +1,5 @@
 """The turns of a response that grows with its request or with the node's state."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from kbroker.turns.driver import Turns

@@ -4,8 +4,6 @@ Only the handlers of `HOT_APIS` (`apis.py`) choose between the two. `then`, `cat
 are for their rules, and for wrappers of all APIs. Other code awaits `completed`.
 """
 
-from __future__ import annotations
-
 import types
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final

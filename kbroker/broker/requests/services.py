@@ -5,8 +5,6 @@ Handlers never import the node. A node builds `Services` once for its broker lis
 request.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar, Protocol
 

@@ -1,7 +1,5 @@
 """Verifies transactional writes for Produce and TxnOffsetCommit (KIP-890)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.transaction.gate import Entry

@@ -5,8 +5,6 @@ further request for that long (KIP-219).
 Source: ClientQuotaManager, ClientRequestQuotaManager, RequestHandlerHelper.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final

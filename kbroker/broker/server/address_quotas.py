@@ -4,8 +4,6 @@ A connection above `connection_creation_rate` is not served. It is closed after 
 so that its client does not come back at once.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

@@ -1,7 +1,5 @@
 """The addresses of a broker, which are bound before anything else starts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 A connection holds a buffer only while it has bytes to read; an idle one holds none.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from kbroker.broker.requests.memory import POOLED_BUFFER_BYTES

@@ -15,8 +15,6 @@ A connection has no task. The poller calls `read` when bytes arrive, and the pur
 runs a moment later, together with those of other connections (`held_responses.py`).
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

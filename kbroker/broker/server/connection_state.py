@@ -7,8 +7,6 @@ In a run of requests that share a sync, each goes to RESPONDING with nothing to 
 READING. The responses that are owed take the same way later, from READING or DELAYED.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum, auto
 from typing import Final
 

@@ -3,8 +3,6 @@
 A request is wide if it has a long frame and at least WIDE_ELEMENTS array elements.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.requests.services import CloseConnection

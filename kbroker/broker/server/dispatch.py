@@ -4,8 +4,6 @@ A frame with an unsupported API or version closes the connection, as in Kafka
 (SocketServer.Processor: InvalidRequestException). Only ApiVersions responds to an unknown version.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import defaultdict
 from functools import cached_property

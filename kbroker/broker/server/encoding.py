@@ -1,7 +1,5 @@
 """Encodes responses as frames: at once, or in turns if they are large or their request is wide."""
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Serves the request inside an Envelope, which a broker has forwarded to the controller."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.results import completed

@@ -4,8 +4,6 @@ glibc keeps memory that is freed in the middle of its heap. After a large number
 may be hundreds of megabytes. `malloc_trim` gives it back; where it does not exist, nothing is done.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

@@ -4,8 +4,6 @@ A group's responses are held until its last request is handled. Alternating betw
 and the kernel's TCP code for each request costs a quarter more CPU.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.turns.driver import TURN_S

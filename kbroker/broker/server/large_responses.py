@@ -5,8 +5,6 @@ a time, in the order of their arrival, since objects take many times the memory 
 all turns share one CPU anyway. As in Kafka, none waits for another client to read.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

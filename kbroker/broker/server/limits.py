@@ -11,8 +11,6 @@ If there are several listeners, the limit of the whole broker does not hold back
 brokers use among themselves. Source: ConnectionQuotas, Selector.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from typing import TYPE_CHECKING

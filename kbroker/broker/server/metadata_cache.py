@@ -5,8 +5,6 @@ handler and the codec have produced. The one field that differs between two resp
 controller id, which is a random broker.
 """
 
-from __future__ import annotations
-
 from copy import copy
 from functools import partial
 from inspect import CORO_CREATED, getcoroutinestate

@@ -5,8 +5,6 @@ limit for an address applies at once; one for a name applies when its addresses 
 then the limits of its former addresses stay.
 """
 
-from __future__ import annotations
-
 import logging
 import socket
 from typing import TYPE_CHECKING

@@ -8,8 +8,6 @@ Limits: OWED_MAX, OWED_BYTES_MAX and OWED_S_MAX. They also bound what a producer
 stores twice if it loses the responses.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final

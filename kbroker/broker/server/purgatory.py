@@ -6,8 +6,6 @@ those responses without another pass of the event loop. The flusher does the sam
 An alarm serves deadlines, and whatever else makes an operation due.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import deque
 from functools import partial

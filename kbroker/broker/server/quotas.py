@@ -1,7 +1,5 @@
 """The quotas of one broker's clients. They wrap the routes only while some quota exists."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Any
 

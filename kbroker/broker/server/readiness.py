@@ -9,8 +9,6 @@ Either way, `_serve` does the rest: it lets the readers handle their input, send
 groups (`held_responses.py`), and then sends the delayed responses that have become due.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import TYPE_CHECKING, Protocol
 

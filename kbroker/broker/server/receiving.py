@@ -3,8 +3,6 @@
 Limits: `socket.request.max.bytes` and `queued.max.request.bytes`.
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """A route serves one version of one API: it decodes a request, handles it, encodes the response."""
 
-from __future__ import annotations
-
 from functools import partial
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any

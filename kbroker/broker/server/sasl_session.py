@@ -8,8 +8,6 @@ So is any other request in place of a SaslAuthenticate, with ILLEGAL_SASL_STATE.
 Source: SaslServerAuthenticator, KafkaChannel (re-authentication, KIP-368).
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from math import inf

@@ -4,8 +4,6 @@ The connection gets stand-ins for the transport, the readiness and the dispatche
 for security, and a PLAINTEXT connection pays nothing for it.
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Writes responses. Most need one `send_some`; a long one, or a slow client, needs a `Sender`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

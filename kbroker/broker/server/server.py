@@ -1,7 +1,5 @@
 """The listeners of one broker and the connections they accept."""
 
-from __future__ import annotations
-
 import errno
 import logging
 from contextlib import ExitStack

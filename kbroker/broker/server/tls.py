@@ -1,7 +1,5 @@
 """TLS for a server: handshakes, the encrypted transport, and readiness for input that TLS holds."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 

@@ -4,8 +4,6 @@ Starting a task and a cancel scope costs more than most responses, so a limited 
 are reused.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

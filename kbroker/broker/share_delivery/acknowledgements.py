@@ -1,7 +1,5 @@
 """Checks and applies the acknowledgements of one partition: all of them, or none."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from typing import TYPE_CHECKING, Final, Protocol
 

@@ -1,7 +1,5 @@
 """Chooses and locks the records of one fetch from one partition."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.broker.coordinators.share.batches import ACQUIRED, AVAILABLE

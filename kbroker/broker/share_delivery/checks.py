@@ -1,7 +1,5 @@
 """Checks that several APIs of share groups have in common."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.group.types import SHARE

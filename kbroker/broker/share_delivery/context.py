@@ -1,7 +1,5 @@
 """Holds what share groups need of a broker, and runs their background tasks."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Writes the records that a share group gives up on to its dead letter queue (KIP-1191)."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final, NamedTuple
 

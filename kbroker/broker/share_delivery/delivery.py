@@ -1,7 +1,5 @@
 """The share partitions and share sessions of one broker."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.share.records import ShareKey

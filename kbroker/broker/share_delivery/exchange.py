@@ -1,7 +1,5 @@
 """Serves a ShareFetch or a ShareAcknowledge: its session, acknowledgements and records."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

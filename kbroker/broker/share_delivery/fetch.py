@@ -1,7 +1,5 @@
 """Acquires records for one ShareFetch from the partitions of its session, and waits for them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

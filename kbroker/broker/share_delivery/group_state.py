@@ -3,8 +3,6 @@
 These operations span two coordinators. Those of one group run one at a time.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple, cast

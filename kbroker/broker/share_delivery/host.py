@@ -1,7 +1,5 @@
 """Starts the service for share groups at its first use, so that other brokers never import it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .context import ShareContext

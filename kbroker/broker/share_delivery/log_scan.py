@@ -1,7 +1,5 @@
 """Finds the boundaries of record batches from their headers. The records stay in the file."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from typing import TYPE_CHECKING
 

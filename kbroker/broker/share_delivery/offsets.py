@@ -1,7 +1,5 @@
 """Describes the start offsets and the lag of share groups."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

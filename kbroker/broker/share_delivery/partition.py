@@ -6,8 +6,6 @@ window moves on only then, which bounds what is unsaved. A refused write closes 
 and the next fetch loads it again.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol

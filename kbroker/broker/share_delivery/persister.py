@@ -1,7 +1,5 @@
 """Sends requests about share state to the coordinator of each partition, here or elsewhere."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Puts together the parts that serve share groups on one broker."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.share.coordinator import ShareCoordinator

@@ -1,7 +1,5 @@
 """Share sessions: the partitions that a member fetches from this broker, and the next epoch."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """The settings that govern delivery to one share group."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.broker.coordinators.group.types import SHARE

@@ -8,8 +8,6 @@ The start offset never stays below the log start offset. Records that were locke
 them are kept aside until their locks end, so that they can still become dead letters.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from dataclasses import dataclass, replace
 from operator import attrgetter

@@ -3,8 +3,6 @@
 The feature levels are in `features`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.options.arguments import add_action, add_actions, at_least, parse_partitions

@@ -1,7 +1,5 @@
 """`kbroker cluster features`: shows and changes the feature levels of the cluster."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.options.arguments import add_action, add_actions

@@ -3,8 +3,6 @@
 All partitions are counted. Only a few are shown, those in the worst state first.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from heapq import nsmallest
 from typing import TYPE_CHECKING, Final, NamedTuple

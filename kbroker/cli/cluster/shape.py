@@ -1,7 +1,5 @@
 """The options of `cluster start` that choose each node's id, listeners and ports."""
 
-from __future__ import annotations
-
 import re
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -4,8 +4,6 @@ When all nodes serve clients and know each other and the topics, the line `ready
 goes to standard output. From then on standard error tells what happens to the nodes.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from functools import partial

@@ -1,7 +1,5 @@
 """`kbroker cluster status`: the brokers, the controllers, and whether all is well."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 

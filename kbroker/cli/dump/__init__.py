@@ -3,8 +3,6 @@
 With --json each row is a line.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from itertools import groupby, islice

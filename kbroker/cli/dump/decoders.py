@@ -4,8 +4,6 @@ Sources: CoordinatorRecordSerde (a key begins with the record's type, a value wi
 MetadataRecordSerde, ControlRecordUtils.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64encode
 from contextlib import suppress

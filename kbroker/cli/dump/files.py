@@ -3,8 +3,6 @@
 The files are read as they are; nothing is mapped, trimmed or repaired.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 from pathlib import Path

@@ -4,8 +4,6 @@ The file is read from the front, one batch in memory at a time. Damage becomes a
 the file, because after it nobody knows where a batch begins.
 """
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, NamedTuple
 

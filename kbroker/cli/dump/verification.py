@@ -3,8 +3,6 @@
 Problems are returned one at a time. Only the current batch is kept in memory.
 """
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 

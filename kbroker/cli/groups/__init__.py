@@ -3,8 +3,6 @@
 `describe` and `reset-offsets` are in modules of their own.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`kbroker groups describe`: prints members, committed offsets and lag, once or repeatedly."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Reads the CSV of `reset-offsets --from-file`, as Kafka, people and spreadsheets write it."""
 
-from __future__ import annotations
-
 import csv
 import io
 from typing import TYPE_CHECKING, Final

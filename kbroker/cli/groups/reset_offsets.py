@@ -1,7 +1,5 @@
 """`kbroker groups reset-offsets`: all modes of kafka-consumer-groups; a dry run by default."""
 
-from __future__ import annotations
-
 import codecs
 import csv
 import sys

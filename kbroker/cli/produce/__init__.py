@@ -1,7 +1,5 @@
 """`kbroker produce TOPIC`: sends each line of standard input or of a file as a record."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The topic that `kbroker produce` writes to: creates it, and checks records against its limits."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Converts the input of `kbroker produce` to records."""
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from functools import cache, partial

@@ -4,8 +4,6 @@ A file's records wait until all of them are checked. So do a pipe's from the fir
 on. They wait in `Held`, except those of a large file, which is read a second time.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import closing
 from itertools import batched, chain

@@ -3,8 +3,6 @@
 `subjects.py` lists, configures and deletes subjects, and `files.py` registers and checks files.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 from typing import TYPE_CHECKING, Final

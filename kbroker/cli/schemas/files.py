@@ -3,8 +3,6 @@
 As in Confluent's serializers, an import of a .proto has a subject of the same name.
 """
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`kbroker schemas list`, `versions`, `show`, `level` and `delete`."""
 
-from __future__ import annotations
-
 import sys
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Final

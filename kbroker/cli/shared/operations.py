@@ -1,7 +1,5 @@
 """Turns test operations into actions of a command, and calls them over HTTP."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

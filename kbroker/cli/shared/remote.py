@@ -1,7 +1,5 @@
 """For commands that use a Kafka over the network: the bootstrap address, and running a task."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """Parses and prints times and durations."""
 
-from __future__ import annotations
-
 import math
 import time
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Prints a report in sections, once or repeatedly until Ctrl-C."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio

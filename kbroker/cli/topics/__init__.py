@@ -3,8 +3,6 @@
 The other actions are in modules of their own.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Checks a whole seed for `kbroker topics load`, and keeps its entries in a temporary file."""
 
-from __future__ import annotations
-
 import pickle
 import shutil
 import sys

@@ -3,8 +3,6 @@
 Large batches are sent as they were stored, unless a schema id in them changes.
 """
 
-from __future__ import annotations
-
 from itertools import repeat
 from typing import TYPE_CHECKING, Any, Final
 

@@ -1,7 +1,5 @@
 """`kbroker topics delete-records`: delete the records before an offset or a time."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

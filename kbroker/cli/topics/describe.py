@@ -1,7 +1,5 @@
 """`kbroker topics list` and `describe`: show topics, and the state of their partitions."""
 
-from __future__ import annotations
-
 import sys
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING

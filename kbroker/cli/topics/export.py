@@ -1,7 +1,5 @@
 """`kbroker topics export`: prints topics as a seed that needs no other file."""
 
-from __future__ import annotations
-
 import sys
 from itertools import repeat
 from typing import TYPE_CHECKING, Any

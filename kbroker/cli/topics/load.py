@@ -1,7 +1,5 @@
 """`kbroker topics load`: loads a seed into a running Kafka, whole or not at all."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 

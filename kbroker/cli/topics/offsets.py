@@ -1,7 +1,5 @@
 """`kbroker topics offsets`: show the offsets of partitions at a given time."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.options.arguments import add_action, parse_partitions

@@ -1,7 +1,5 @@
 """Describes the topics to export or copy, and fixes the offsets of their records."""
 
-from __future__ import annotations
-
 from collections import deque
 from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final, NamedTuple

@@ -4,8 +4,6 @@ A topic that has records gets no more unless the user says so, so a second run d
 After a failure, the topics that were created are deleted again.
 """
 
-from __future__ import annotations
-
 import random
 import signal
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The parts that `kbroker topics export`, `load` and `copy` share."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Any, Final
 

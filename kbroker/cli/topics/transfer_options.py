@@ -1,7 +1,5 @@
 """The options and the help of `kbroker topics export`, `load` and `copy`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.options.arguments import add_action, at_least

@@ -1,7 +1,5 @@
 """`kbroker wait`: returns when a condition holds, or fails at the timeout with what is missing."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.cli.shared.options.arguments import add_action, add_actions, seconds

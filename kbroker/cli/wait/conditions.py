@@ -4,8 +4,6 @@ They go through --control if its address is known, where no fault rule affects t
 but `reading` and `hits` poll any Kafka as an ordinary client.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.cli.shared.operations import (

@@ -1,7 +1,5 @@
 """`kbroker wait ready`: waits until every broker in the metadata responds at its address."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

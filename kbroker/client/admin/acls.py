@@ -1,7 +1,5 @@
 """Lists, creates and deletes ACLs. Each function raises ClientError if the broker refuses."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.client.errors import check

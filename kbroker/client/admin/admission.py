@@ -4,8 +4,6 @@ The retention stays raised: the oldest record then lives as long as a new one wo
 configs get their values back once the records are written.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

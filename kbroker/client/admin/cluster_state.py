@@ -1,7 +1,5 @@
 """The cluster as an administrator sees it: brokers, quorum, features, reassignments, elections."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """Reads, changes and lists the configs of topics, brokers, groups and client metrics."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 

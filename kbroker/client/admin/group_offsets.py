@@ -4,8 +4,6 @@ Each function asks the coordinator once. A caller that changes one thing wraps i
 `cluster.retry`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.client.errors import check

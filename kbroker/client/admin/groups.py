@@ -1,7 +1,5 @@
 """Reads the state of consumer groups: states, members, committed offsets and lag."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast

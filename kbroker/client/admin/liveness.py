@@ -3,8 +3,6 @@
 Without a controller no broker is fenced, so the metadata still shows dead brokers as leaders.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Log directories: what each broker stores where, and moving replicas between them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@
 Kafka's tool, an offset outside the log becomes the nearest offset inside it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """The outcome of a request for each partition; those that can be retried are sent again."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.client.errors import BrokerError, ClientError, Disconnected, error_code

@@ -1,8 +1,6 @@
 """Lists and changes client quotas. Each function raises ClientError if the broker refuses."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from kbroker.client.errors import check
 from kbroker.controller.quota_entities import MATCH_DEFAULT, MATCH_EXACT
@@ -25,7 +23,7 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
 
 # Entity type to name. The name None is the default of its type.
-Entity: TypeAlias = "Mapping[str, str | None]"
+type Entity = Mapping[str, str | None]
 
 
 async def list_quotas(cluster: Cluster, entity: Entity) -> list[tuple[Entity, dict[str, float]]]:

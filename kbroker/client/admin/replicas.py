@@ -4,8 +4,6 @@ A broker that does not respond quickly is omitted, because users often look at r
 broker is down.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import islice
 from typing import TYPE_CHECKING, Final
@@ -40,7 +38,6 @@ from .log_dirs import describe_log_dirs
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
-    from typing import TypeAlias
 
     from kbroker.client.cluster import Cluster, Partition, Topic, TopicPartition
     from kbroker.wire.message import Message
@@ -48,11 +45,11 @@ if TYPE_CHECKING:
     from .cluster_state import Reassignment
 
     # The ids of brokers that have a replica of each partition.
-    Holders: TypeAlias = Mapping[TopicPartition, Iterable[int]]
+    type Holders = Mapping[TopicPartition, Iterable[int]]
     # A value for each replica, by partition and broker id.
-    OfReplicas: TypeAlias = dict[TopicPartition, dict[int, int]]
+    type OfReplicas = dict[TopicPartition, dict[int, int]]
     # Queries one broker about its own replicas.
-    Ask: TypeAlias = Callable[
+    type Ask = Callable[
         [Cluster, int, Collection[TopicPartition]], Awaitable[dict[TopicPartition, int]]
     ]
 

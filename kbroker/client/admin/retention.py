@@ -1,7 +1,5 @@
 """Tells whether a topic's retention will soon delete a record for its timestamp, and raises it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.wire.codes import ConfigOperation, ResourceType

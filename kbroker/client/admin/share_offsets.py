@@ -1,7 +1,5 @@
 """Reads, sets and deletes the start offsets of share groups. The functions raise ClientError."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.client.errors import check

@@ -3,8 +3,6 @@
 The name of a context, `.` and `..` are refused as subjects.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import re

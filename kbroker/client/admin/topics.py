@@ -1,7 +1,5 @@
 """Creates, grows, empties and deletes topics."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.client.errors import ClientError, check

@@ -1,7 +1,5 @@
 """Finds transactions and aborts hanging ones (KIP-664)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Lists, sets and deletes the SCRAM credentials of users."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.client.errors import check

@@ -18,8 +18,6 @@ key or value that it lacks. In an export, a field that is null, false or [] caus
 Records in a program have no unknown fields.
 """
 
-from __future__ import annotations
-
 import binascii
 import json
 from base64 import b64decode, b64encode

@@ -10,8 +10,6 @@ accepts less than `json`, and does not say where a value ends, so `json` reads a
 A line is bytes, or text with surrogate escapes. Only kcat's records may be other than UTF-8.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress

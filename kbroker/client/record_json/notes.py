@@ -1,7 +1,5 @@
 """Warnings about records that were accepted, but may not be what their author meant."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Prints the JSON of a key or value that has no schema: without spaces, and with every digit."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from json.encoder import encode_basestring
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the schema ids that a topic's records seem to have, each when it first appears."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from .renumbering import id_prefix

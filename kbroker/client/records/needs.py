@@ -1,7 +1,5 @@
 """What records need of the topic that they are written to."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 Its records are new, or whole batches of another log that are written as they are.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Reads partitions between fixed offsets, and says what open transactions hold back there."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

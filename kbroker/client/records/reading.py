@@ -1,7 +1,5 @@
 """Looks up offsets and reads the records of a topic."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import IntEnum

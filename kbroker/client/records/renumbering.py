@@ -1,7 +1,5 @@
 """Replaces the schema ids in records with those of another registry, and changes nothing else."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .schema_ids import GUID_BYTES, ID_BYTES, schema_header_name

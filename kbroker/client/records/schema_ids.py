@@ -1,7 +1,5 @@
 """Finds the schema id of Confluent's framing, in a key, a value or a header."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from itertools import pairwise

@@ -4,8 +4,6 @@ Each transaction holds records and the source positions that follow them. A resu
 these positions, so no record is lost or written twice.
 """
 
-from __future__ import annotations
-
 import heapq
 from contextlib import suppress
 from functools import lru_cache

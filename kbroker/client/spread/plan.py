@@ -5,8 +5,6 @@ topics, so a recreated topic starts over. The offsets' metadata holds the option
 run must share.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.client.admin.groups import (

@@ -1,7 +1,5 @@
 """Creates, drains and deletes the temporary topic over which a backlog is spread."""
 
-from __future__ import annotations
-
 import shlex
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -7,8 +7,6 @@ and Windows let a dual-stack socket share a port with another program's IPv4 soc
 A test's process imports this, and cannot import Trio if gevent has patched it.
 """
 
-from __future__ import annotations
-
 import _socket
 import errno
 import socket

@@ -1,7 +1,5 @@
 """The addresses and the principal of one client connection."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

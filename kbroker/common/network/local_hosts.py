@@ -1,7 +1,5 @@
 """Decides whether a host name in the configuration means this machine."""
 
-from __future__ import annotations
-
 import socket
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final

@@ -3,8 +3,6 @@
 A test's process imports this, and cannot import Trio if gevent has patched it.
 """
 
-from __future__ import annotations
-
 import _socket
 import socket
 from contextlib import ExitStack

@@ -5,8 +5,6 @@ raise `BlockingIOError` otherwise; its `wait_*` calls wait. `tests/sim/simulator
 implements it in memory.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

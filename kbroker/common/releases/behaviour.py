@@ -3,8 +3,6 @@
 Each difference has a name. Code asks for it by this name and never compares releases.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:

@@ -1,7 +1,5 @@
 """Builds a release's tables from those of the next release and the differences."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -4,11 +4,9 @@ A release is data (`v4_4.py` and its like), imported when it is first asked for.
 has whole tables; each other imports the next one and lists its differences.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 
 from kbroker.wire.limits import Limits
 
@@ -17,7 +15,7 @@ from .behaviour import BEHAVIOUR, Behaviour
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
-ConfiguredResource: TypeAlias = Literal["BROKER", "TOPIC", "GROUP", "CLIENT_METRICS"]
+type ConfiguredResource = Literal["BROKER", "TOPIC", "GROUP", "CLIENT_METRICS"]
 
 # From the oldest to the newest. An older release may have keys and versions that the newest lacks.
 NAMES: Final = ("3.9", "4.3", "4.4")

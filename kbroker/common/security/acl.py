@@ -3,8 +3,6 @@
 Source: org.apache.kafka.common.acl and org.apache.kafka.common.resource.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 

@@ -1,7 +1,5 @@
 """The keys that SCRAM derives from a password (RFC 5802), and the HMAC of a delegation token."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from dataclasses import dataclass

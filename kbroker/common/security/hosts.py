@@ -1,7 +1,5 @@
 """Client addresses, and the host patterns of ACLs that match them."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import Final

@@ -1,7 +1,5 @@
 """The identity of a client (Kafka's KafkaPrincipal)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 

@@ -1,7 +1,5 @@
 """A principal as an Envelope carries it (Kafka's DefaultKafkaPrincipalBuilder)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from kbroker.wire import codec

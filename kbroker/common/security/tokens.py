@@ -1,7 +1,5 @@
 """The rules for delegation tokens that brokers and the controller share."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .principal import ANONYMOUS, Principal

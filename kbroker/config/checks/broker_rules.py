@@ -3,8 +3,6 @@
 Source: GroupCoordinatorConfig, ShareGroupConfig, KafkaConfig.validateValues.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.config.errors import ConfigError, invalid_value

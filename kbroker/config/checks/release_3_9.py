@@ -3,8 +3,6 @@
 Source: KafkaConfig.validateValues, GroupCoordinatorConfig and KafkaMetadataLog of that release.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.definition.key import INT

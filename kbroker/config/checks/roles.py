@@ -1,7 +1,5 @@
 """Rules about what a node is: broker, controller or both. Source: KafkaConfig.validateValues."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.config.definition.values import java_integer

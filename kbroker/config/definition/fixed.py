@@ -4,8 +4,6 @@ The right to alter configurations must not become the right to change who can lo
 Kafka has, or that has no effect here, can be set as in Kafka: nothing reads it.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from .key import READ_ONLY

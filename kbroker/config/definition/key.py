@@ -6,8 +6,6 @@ A key without a sentence of documentation has no effect here. It is known, check
 the broker says so at a start that sets it.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple, cast, overload
 

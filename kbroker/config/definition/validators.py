@@ -3,8 +3,6 @@
 A validator gets the key's name and its parsed value. It raises ConfigError if the value is invalid.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Parsing and printing follow ConfigDef.parseType and convertToString, with Java's
 Lists are tuples of str, classes and passwords are str, None is Kafka's null.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from enum import IntEnum

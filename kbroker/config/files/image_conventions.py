@@ -3,8 +3,6 @@
 The variables that only configure a start are in `kbroker.local.variables`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:

@@ -1,7 +1,5 @@
 """Reads the listeners from keys that are still being put together, and so are not validated."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:

@@ -1,7 +1,5 @@
 """Loads and writes configuration files in Java's .properties format."""
 
-from __future__ import annotations
-
 import logging
 import re
 from typing import TYPE_CHECKING

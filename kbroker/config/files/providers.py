@@ -4,8 +4,6 @@
 is not named, or has no such key, the variable stays as it is, as in ConfigTransformer.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Owns the definitions of all keys, by subject, for each Kafka release that kbroker imitates."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.common.releases.release import NEWEST

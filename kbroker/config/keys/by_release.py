@@ -4,8 +4,6 @@ The other files here define the keys as the newest release has them. An older re
 definition that it has unchanged. The default release never imports this module.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Any
 

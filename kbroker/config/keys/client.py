@@ -4,8 +4,6 @@ They are from the configuration classes of each. If one of them is set for a bro
 misspelled broker key: somebody has mixed up two files.
 """
 
-from __future__ import annotations
-
 CLIENT_KEYS = frozenset(
     (
         "acks",

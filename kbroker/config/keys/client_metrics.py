@@ -1,7 +1,5 @@
 """The keys of a client metrics subscription."""
 
-from __future__ import annotations
-
 from kbroker.config.definition.key import INT, LIST, Key, Keyed, Strings
 from kbroker.config.definition.validators import list_of
 

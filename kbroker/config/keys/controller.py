@@ -1,7 +1,5 @@
 """Keys of the node, the quorum and its log, and of what the controller decides."""
 
-from __future__ import annotations
-
 from kbroker.config.definition.key import (
     BOOLEAN,
     CLASS,

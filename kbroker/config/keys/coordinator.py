@@ -1,7 +1,5 @@
 """Keys of the groups of all protocols, offsets, transactions, producer ids and share state."""
 
-from __future__ import annotations
-
 from kbroker.config.definition.key import (
     BOOLEAN,
     CLASS,

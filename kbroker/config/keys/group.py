@@ -1,7 +1,5 @@
 """Keys of a group. Each key's `synonyms` are the broker keys that give its default."""
 
-from __future__ import annotations
-
 from kbroker.config.definition.key import (
     BOOLEAN,
     INT,

@@ -1,7 +1,5 @@
 """Keys of partition logs: directories, segments, retention, flush, cleaner, topic defaults."""
 
-from __future__ import annotations
-
 from kbroker.config.definition.key import (
     BOOLEAN,
     CLUSTER_WIDE,

@@ -1,7 +1,5 @@
 """Keys that are kbroker's own: Kafka has none of them, and DescribeConfigs shows them if set."""
 
-from __future__ import annotations
-
 from kbroker.common.releases.release import CHOICES, DEFAULT, UnknownRelease, find_release
 from kbroker.config.definition.key import (
     BOOLEAN,

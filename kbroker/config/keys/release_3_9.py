@@ -4,8 +4,6 @@ Types, defaults and bounds are in the release's data (`by_release.py` reads them
 the newest release lacks has no effect unless it has a sentence in `DOCS`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.definition.validators import Constraint

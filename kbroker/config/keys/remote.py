@@ -1,7 +1,5 @@
 """Keys of tiered storage."""
 
-from __future__ import annotations
-
 from kbroker.config.definition.key import (
     BOOLEAN,
     CLUSTER_WIDE,

@@ -3,8 +3,6 @@
 A properties file with such keys is accepted. The broker logs that they have no effect.
 """
 
-from __future__ import annotations
-
 FORMER_KEYS = frozenset(
     (
         "advertised.host.name",

@@ -1,7 +1,5 @@
 """Keys of TLS, SASL, delegation tokens and authorization."""
 
-from __future__ import annotations
-
 from kbroker.config.definition.key import (
     BOOLEAN,
     CLASS,

@@ -1,7 +1,5 @@
 """Keys of listeners, connections, requests, replication and metrics."""
 
-from __future__ import annotations
-
 from kbroker.config.definition.key import (
     BOOLEAN,
     CLASS,

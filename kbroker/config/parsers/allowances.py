@@ -1,7 +1,5 @@
 """The names of the checker's rules, and the items of kbroker.check.allow."""
 
-from __future__ import annotations
-
 import re
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """The settings of StandardAuthorizer. In Kafka they are keys of that plugin, not of the broker."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.security.principal import ANONYMOUS, Principal

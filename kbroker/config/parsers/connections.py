@@ -3,8 +3,6 @@
 Rules and messages follow KafkaConfig (`maxConnectionsPerIpOverrides`).
 """
 
-from __future__ import annotations
-
 import re
 
 from kbroker.config.definition.values import java_integer

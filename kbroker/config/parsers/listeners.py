@@ -3,8 +3,6 @@
 Rules and messages follow SocketServerConfigs.listenerListToEndPoints and KafkaConfig.
 """
 
-from __future__ import annotations
-
 import socket
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """A topic that the settings of a broker ask for."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

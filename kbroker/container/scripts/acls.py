@@ -1,7 +1,5 @@
 """`kafka-acls`: adds, lists and removes ACLs."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, NamedTuple
 

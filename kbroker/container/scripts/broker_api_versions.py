@@ -1,7 +1,5 @@
 """`kafka-broker-api-versions`: lists the APIs of each broker. Health checks use its exit status."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.remote import run_client

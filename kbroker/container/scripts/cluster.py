@@ -1,7 +1,5 @@
 """`kafka-cluster`: shows the cluster's id and brokers, and unregisters nodes."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.client.admin.cluster_state import (

@@ -3,8 +3,6 @@
 Users, clients and IP addresses have quotas and credentials instead: see `quota_configs`.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ Like Kafka's tool, it exits with 0 when --timeout-ms passes without a record. Un
 exits with 1 after an error, or if no broker has responded by then.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from math import inf

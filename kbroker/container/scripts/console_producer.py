@@ -4,8 +4,6 @@ Like Kafka's tool, it reports records that cannot be sent and goes on, unless --
 Unlike that tool, it then exits with 1.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import sys

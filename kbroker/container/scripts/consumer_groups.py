@@ -4,8 +4,6 @@ Like Kafka's tool, it reports a failed action on standard output. Unlike that to
 with 1, except for describing or deleting a group that does not exist.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`cub`, Confluent's checks that a cluster has enough brokers, or that a service responds."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`kafka-delete-records`: deletes the records before the offsets in a JSON file."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`dub`, Confluent's checks for start scripts: of ports, URLs, paths and variables."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import socket

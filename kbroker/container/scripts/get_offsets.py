@@ -1,7 +1,5 @@
 """`kafka-get-offsets`: prints TOPIC:PARTITION:OFFSET for a time, or for an end of the log."""
 
-from __future__ import annotations
-
 import re
 import sys
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """The three tables of `kafka-consumer-groups --describe`: offsets, members and state."""
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """`kafka-consumer-groups --reset-offsets`."""
 
-from __future__ import annotations
-
 import csv
 import re
 import sys

@@ -1,7 +1,5 @@
 """Finds the groups that `kafka-consumer-groups` acts on."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.remote import check_complete

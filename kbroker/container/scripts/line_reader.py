@@ -1,7 +1,5 @@
 """Turns a line into a record, with the properties of Kafka's LineMessageReader."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """Runs the script that the program's name selects."""
 
-from __future__ import annotations
-
 import os
 import sys
 from importlib import import_module

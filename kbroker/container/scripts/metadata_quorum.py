@@ -1,7 +1,5 @@
 """`kafka-metadata-quorum describe`: shows the state of the controllers' quorum."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

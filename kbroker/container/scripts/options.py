@@ -3,8 +3,6 @@
 Python's argparse differs from both: it refuses a value that begins with a dash, for example.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -3,8 +3,6 @@
 An entity maps each of its types to a name, which is empty for the default and None for any.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Prints records, with the properties of Kafka's DefaultMessageFormatter."""
 
-from __future__ import annotations
-
 import os
 import struct
 import sys

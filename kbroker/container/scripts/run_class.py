@@ -1,7 +1,5 @@
 """`kafka-run-class`: runs the script that stands for a Java class of Kafka's tools."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """`kafka-server-stop`: signals the broker of this container, without waiting for its end."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

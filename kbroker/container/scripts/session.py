@@ -1,7 +1,5 @@
 """Connects as Kafka's clients do: with a properties file, and waiting for a broker to come up."""
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import asynccontextmanager

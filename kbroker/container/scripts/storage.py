@@ -1,7 +1,5 @@
 """`kafka-storage`: makes a cluster id, and formats log directories as `kbroker format` does."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING
 

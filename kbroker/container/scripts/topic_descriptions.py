@@ -1,7 +1,5 @@
 """The output of `kafka-topics --describe`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.client.admin.cluster_state import list_reassignments

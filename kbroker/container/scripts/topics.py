@@ -1,7 +1,5 @@
 """`kafka-topics`: creates, lists, describes, alters and deletes topics."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.client.errors import BrokerError

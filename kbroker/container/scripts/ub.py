@@ -1,7 +1,5 @@
 """`ub`, which takes the place of `cub` and `dub` in Confluent's later images."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from . import cub, dub

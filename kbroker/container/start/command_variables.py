@@ -1,7 +1,5 @@
 """Runs the commands with which wurstmeister's and Bitnami's images compute variables."""
 
-from __future__ import annotations
-
 import logging
 import os
 from typing import Final

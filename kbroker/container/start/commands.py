@@ -1,7 +1,5 @@
 """What the start scripts do: write the settings to a file, or run `kbroker serve` with them."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """The keys whose defaults in a container differ from those of `kbroker serve`."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Final
 

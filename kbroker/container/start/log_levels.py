@@ -1,7 +1,5 @@
 """Applies the Log4j variables of the images of Apache, Confluent and wurstmeister."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 

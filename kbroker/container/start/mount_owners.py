@@ -1,7 +1,5 @@
 """Checks the owners of the container's mounts."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 

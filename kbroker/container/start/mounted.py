@@ -1,7 +1,5 @@
 """The files that set-ups mount for other images: each is used as in that image, or reported."""
 
-from __future__ import annotations
-
 import contextlib
 import filecmp
 import logging

@@ -1,7 +1,5 @@
 """Tells those who wait that the broker serves: by Kafka's log lines, and by the health socket."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import logging

@@ -1,7 +1,5 @@
 """Merges a file, the variables and the image's defaults into the options of a kbroker command."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -4,8 +4,6 @@ The first line of each says which stock settings it was written with. So a file 
 a script has copied or edited it, and the edits can be told from the stock settings.
 """
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Final
 

@@ -4,8 +4,6 @@
 they may belong to another program.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import re

@@ -1,7 +1,5 @@
 """Lists the ids by which `[[accept]]` can name a coding mistake, a symptom or a library's bug."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

@@ -7,8 +7,6 @@ no service, or no group, producer or topic after `@`, then any fits. The key `al
 and rules of the checker.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Says why an `[[accept]]` entry that nearly matches a failure does not cover it. No I/O."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.drills.wording import names_text

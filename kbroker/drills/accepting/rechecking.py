@@ -6,8 +6,6 @@ If the scenario's name matches several services or targets, each one that was ru
 often.
 """
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Final
 

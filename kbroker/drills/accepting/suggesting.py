@@ -1,7 +1,5 @@
 """Proposes `[[accept]]` entries for a run's failures, and says why some cannot be accepted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -4,8 +4,6 @@ Both are TOML arrays of tables, because a table can be appended to any file, whe
 key would become part of whichever table comes last.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

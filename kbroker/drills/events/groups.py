@@ -1,7 +1,5 @@
 """Tracks a service's consumer groups and share groups: their members and committed offsets."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -6,8 +6,6 @@ listen to it. It stores the events of type `Step`, from which reports tell what 
 record.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from hashlib import blake2b
 from itertools import islice

@@ -1,9 +1,7 @@
 """Defines `Observations`: what one scenario's run showed, apart from output and logged events."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from kbroker.drills.faults.scenarios import Scenario
 from kbroker.drills.options.services import UNNAMED
@@ -16,11 +14,11 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.report_types import DrillFinding, Moment
 
-End: TypeAlias = Literal[
+type End = Literal[
     "finished", "stuck", "exits", "evictions", "timeout", "uncommitted", "unrecovered"
 ]
 # How an instance failed to stop cleanly at SIGTERM. "unclosed": it did not leave its group.
-Stopping: TypeAlias = Literal["ignored", "unhandled", "unclosed"]
+type Stopping = Literal["ignored", "unhandled", "unclosed"]
 
 
 class Violation(NamedTuple):

@@ -1,7 +1,5 @@
 """Tracks where each partition ends, and how far a service has fetched it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.drills.faults.events import AllInstancesEnded, Event, Fetched

@@ -4,8 +4,6 @@ The event log must show that each of its faults happened, and that the service w
 An attempt to inject a fault is not enough.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:

@@ -1,7 +1,5 @@
 """Tells from a service's `Offsets` and `Groups` how far it has fetched and committed its input."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Tracks how far all services of a system have fetched and committed their input."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -1,7 +1,5 @@
 """Translates share group events into log entries like those of consumer groups."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.faults.events import Archived, Fetched, Joined, Settled, StartMoved

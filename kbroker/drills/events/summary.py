@@ -1,7 +1,5 @@
 """Summarizes the events of one scenario's run, so that the facts survive if the log overflows."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ A process in a container, or a daemon without any tie to its parent, gets no sig
 sending one succeeds. It then keeps fetching on its connection.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.faults.events import ProcessChange, ProcessChanged, SecondInstanceJoined

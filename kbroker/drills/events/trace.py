@@ -1,10 +1,8 @@
 """Defines `Trace`: the logged events that concern one input record, with queries on them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from itertools import islice
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.faults.events import (
     Aborted,
@@ -37,7 +35,7 @@ if TYPE_CHECKING:
 
 EVER: Final = float("inf")
 LOCATIONS_MAX: Final = 100  # per input record, which may circle between retry topics for ever
-_GroupPartition: TypeAlias = "tuple[str, TopicPartition]"
+type _GroupPartition = tuple[str, TopicPartition]
 
 
 @dataclass(frozen=True, slots=True, order=True)

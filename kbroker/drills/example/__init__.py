@@ -1,7 +1,5 @@
 """The examples of `kbroker drill --example`: a service and a system, with input and options."""
 
-from __future__ import annotations
-
 from importlib import resources
 from typing import TYPE_CHECKING, Final, NamedTuple
 

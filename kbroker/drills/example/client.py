@@ -5,8 +5,6 @@ package `kafka`, which pip would overwrite. A copy in the example's folder comes
 of its scripts, for whichever Python runs them.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import shutil

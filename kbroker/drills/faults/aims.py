@@ -4,8 +4,6 @@ For example, `commit@billing+eviction` targets the group `billing`. Names can di
 and instances, so the part after `@`, the aim, is a pattern with `*` for numbers and random parts.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from fnmatch import fnmatchcase

@@ -5,11 +5,9 @@ fetches and offset lookups, and its metadata agrees. So a client gets the first 
 further errors as it tries to recover.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.harness.control.rules import Effect
 from kbroker.harness.control.triggers.outage import Outage
@@ -20,7 +18,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.chaos.facts import Facts
 
 # The name of an error, or a function that chooses one. None spares the request.
-Error: TypeAlias = "str | Callable[[Facts], str | None]"
+type Error = str | Callable[[Facts], str | None]
 
 
 class Scope(Enum):

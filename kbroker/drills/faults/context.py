@@ -4,8 +4,6 @@
 method may raise Unreached, and the methods of `Brokers` also ClientError or ControlError.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 if TYPE_CHECKING:

@@ -5,8 +5,6 @@ tests/interop/essential_faults.py. Long outages and a backlog find some more, bu
 as several of these.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from .moments import Link

@@ -5,11 +5,9 @@ place of the data that the service sent, it keeps only `marks`: the input record
 data, and a hash of each record.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol
 
 from kbroker.harness.check import events as checker
 
@@ -20,10 +18,10 @@ if TYPE_CHECKING:
 
     from .moments import Callee, Link
 
-Partition: TypeAlias = tuple[str, int]
+type Partition = tuple[str, int]
 # A group's committed offset in a partition. With "unasked" there is none, but the service could not
 # know that, since it has never sent OffsetFetch for the topic.
-GroupOffset: TypeAlias = Literal["valid", "out of range", "none", "unasked"]
+type GroupOffset = Literal["valid", "out of range", "none", "unasked"]
 
 
 class Cause(Protocol):
@@ -69,7 +67,7 @@ class DrillEvent:
     time_s: float  # of trio.current_time()
 
 
-Event: TypeAlias = DrillEvent | checker.Event
+type Event = DrillEvent | checker.Event
 
 
 def time_of(event: Event) -> float:

@@ -1,11 +1,9 @@
 """Defines `Fault` and its parts. Other code reads a fault's properties, never its name."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from enum import Enum, Flag, auto
 from functools import cache
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple, Protocol
 
 from kbroker.harness.control.rules import Effect
 
@@ -35,11 +33,11 @@ if TYPE_CHECKING:
     from .moments import Callee, CallMoment
     from .profile import Profile
 
-Question: TypeAlias = Literal["availability", "duplicates", "loss", "order", "backlog", "speed"]
-Action: TypeAlias = "Callable[[Context], Awaitable[None]]"
-EffectOf: TypeAlias = "Callable[[Facts], Effect]"
+type Question = Literal["availability", "duplicates", "loss", "order", "backlog", "speed"]
+type Action = Callable[[Context], Awaitable[None]]
+type EffectOf = Callable[[Facts], Effect]
 # Chooses the effect on any request at a time in seconds. `Effect()` leaves the request alone.
-RequestFilter: TypeAlias = "Callable[[Facts, float], Effect]"
+type RequestFilter = Callable[[Facts, float], Effect]
 
 OUTAGE_S: Final = 3.0  # longer than the retries of clients that give up soon, such as sarama
 # Longer than the retries of most applications, such as four after 1, 2, 4 and 8 seconds.

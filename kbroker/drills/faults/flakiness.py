@@ -4,8 +4,6 @@ It uses the faults of chaos mode, which every standard client should survive. Th
 not at random, so that all occur within a few seconds and a rerun gets the same ones.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 

@@ -1,11 +1,9 @@
 """Defines the points in a service's work at which a fault can begin, and parses their names."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.harness.control.acknowledgements import SHARE_APIS
 
@@ -56,7 +54,7 @@ class Link(NamedTuple):
         return self.name
 
 
-Callee: TypeAlias = Site | Link
+type Callee = Site | Link
 
 
 class Party(StrEnum):

@@ -1,7 +1,5 @@
 """Parses scenario names, such as `db.2+down:lasts=48s+sigkill`, and explains misspellings."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

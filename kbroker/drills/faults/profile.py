@@ -3,8 +3,6 @@
 The drill uses it to choose scenarios, to decide how long to wait, and to judge the output.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING, Final

@@ -5,8 +5,6 @@ service. A fault may have parameters, as in `db.2+down:lasts=48s+sigkill`. With 
 the name begins with the targeted one, as in `payments:commit+sigkill`.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from itertools import pairwise, permutations

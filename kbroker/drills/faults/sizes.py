@@ -5,8 +5,6 @@ quotes in a shell or escapes in TOML, and avoids the comma, which `--only` split
 write a duration in any unit; a printed name has seconds.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ that no error reports, counts as not checked. So the tally (`Account`) does not 
 being complete.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple
 

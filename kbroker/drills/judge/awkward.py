@@ -6,8 +6,6 @@ signs of a wrong charset, or JSON that an unescaped character has broken. Two te
 become equal are a warning.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from itertools import combinations

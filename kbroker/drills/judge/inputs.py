@@ -1,7 +1,5 @@
 """Defines the observations from which a drill's verdicts are computed."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Turns what was observed under each fault scenario into a verdict with findings."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING

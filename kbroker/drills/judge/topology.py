@@ -1,7 +1,5 @@
 """Describes how the services of a drill pass records to each other, and what each guarantees."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -4,8 +4,6 @@ It follows RFC 9110 and 9112, and does no I/O. h11 parses the head of a message,
 unread. Bytes that h11 refuses are treated as those of any other protocol.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from email.utils import formatdate

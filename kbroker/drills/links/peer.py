@@ -1,7 +1,5 @@
 """Wraps a socket of the TCP relay, so that a reset and a clean close are passed on as such."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from contextlib import suppress

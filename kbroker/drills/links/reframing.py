@@ -3,8 +3,6 @@
 Source: RFC 9112, section 7.1, and RFC 9110, sections 7.6.3 and 7.7.
 """
 
-from __future__ import annotations
-
 import zlib
 from typing import Final
 

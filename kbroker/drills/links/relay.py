@@ -8,12 +8,10 @@ call can also get an error status, since that is how such servers usually fail. 
 each side gets all that the other has sent, and then its half-close or reset.
 """
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager, closing, suppress
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -33,8 +31,8 @@ from .relay_port import RelayPort
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 
-OnCall: TypeAlias = "Callable[[Collection[int], str, bool], Awaitable[LinkEffect]]"
-IdsIn: TypeAlias = "Callable[[bytes], Collection[int]]"
+type OnCall = Callable[[Collection[int], str, bool], Awaitable[LinkEffect]]
+type IdsIn = Callable[[bytes], Collection[int]]
 
 CONNECTIONS_MAX: Final = 1000  # further ones are reset
 CONNECT_S: Final = 30.0

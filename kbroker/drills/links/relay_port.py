@@ -1,7 +1,5 @@
 """The TCP relay's listening port, which stays reserved during a simulated outage."""
 
-from __future__ import annotations
-
 import socket
 import time
 from typing import TYPE_CHECKING, Final

@@ -5,8 +5,6 @@ and the command that reruns a drill follow from that. A new option also needs it
 `drill()`.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field, fields, replace
 from typing import TYPE_CHECKING, Final, Literal
@@ -25,7 +23,6 @@ from .values import Shard, parse_links, parse_shard, parse_variables
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
     from contextlib import AbstractAsyncContextManager
-    from typing import TypeAlias
 
     from kbroker.drills.report_types import Accepted
     from kbroker.harness.control.hub import Hub
@@ -33,7 +30,7 @@ if TYPE_CHECKING:
     from .templates import FileTemplate
 
     # Runs HTTP services on a hub during its block, and adds their variables to the environment.
-    Beside: TypeAlias = Callable[[Hub, dict[str, str]], AbstractAsyncContextManager[None]]
+    type Beside = Callable[[Hub, dict[str, str]], AbstractAsyncContextManager[None]]
 
 BUDGET_S: Final = 300.0
 # Ignored, because each run must begin without the data of the one before.

@@ -1,7 +1,5 @@
 """Checks that the options of several services fit each other and the shared options. No I/O."""
 
-from __future__ import annotations
-
 import os
 import re
 from fnmatch import fnmatchcase

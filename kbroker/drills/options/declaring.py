@@ -1,7 +1,5 @@
 """Defines how an option is declared: its flag, its help, and the type and limits of its value."""
 
-from __future__ import annotations
-
 from copy import copy
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
@@ -10,7 +8,6 @@ from kbroker.harness.control.errors import InvalidArgument, unknown
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
-    from typing import TypeAlias
 
 
 class Count(NamedTuple):
@@ -42,9 +39,7 @@ class Choice(NamedTuple):
 # The last four can be given several times. Names may also have commas between them. Pairs are
 # NAME=VALUE on the command line, a table in an options file, and a mapping in `drill()`. Tables
 # are nested.
-Form: TypeAlias = (
-    Count | Seconds | Choice | Literal["flag", "text", "names", "paths", "pairs", "tables"]
-)
+type Form = Count | Seconds | Choice | Literal["flag", "text", "names", "paths", "pairs", "tables"]
 _EMPTY: Final[Mapping[object, object]] = {
     "flag": False,
     "names": (),

@@ -4,8 +4,6 @@ A `[services.NAME]` table becomes values of --services, so that a command line c
 The table's keys are the options that `ServiceOptions` has a field for, and `command`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

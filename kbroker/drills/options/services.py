@@ -1,9 +1,7 @@
 """Defines the options that each service of a multi-service system can have for itself."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -12,9 +10,9 @@ if TYPE_CHECKING:
 
 # The name of the only service of options without [services]. Reports and scenarios then name none.
 UNNAMED: Final = ""
-Expectation: TypeAlias = Literal["at-least-once", "exactly-once"]
+type Expectation = Literal["at-least-once", "exactly-once"]
 # A server's address, or the name of the service whose {port} is meant.
-LinkTarget: TypeAlias = tuple[str, int] | str
+type LinkTarget = tuple[str, int] | str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

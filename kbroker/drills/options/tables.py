@@ -1,7 +1,5 @@
 """Turns the values of an options file, or of `drill()`, into the texts of a command line."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 

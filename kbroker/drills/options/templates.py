@@ -1,7 +1,5 @@
 """Reads the file of a --template, and writes its copy with the same encoding and mode."""
 
-from __future__ import annotations
-
 import stat
 from dataclasses import dataclass
 from pathlib import Path

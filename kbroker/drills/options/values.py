@@ -1,7 +1,5 @@
 """Parses the option values with a syntax of their own: --shard, --link, --env and --template."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -4,8 +4,6 @@ Each choice is a hash of the random seed (--order) and the scenario's name. So o
 scenario does not change the choices for the other scenarios.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from typing import TYPE_CHECKING, Final

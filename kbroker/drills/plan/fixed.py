@@ -5,8 +5,6 @@ the options file. The plan depends on which calls the baseline run has made, and
 they took.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """Hashes a text to a number that looks random, but is the same on every machine."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Decides which scenarios are possible for a service, given the calls of its baseline run."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.text import suggestion

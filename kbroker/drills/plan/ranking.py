@@ -8,8 +8,6 @@ over three buggy Python services that were not used for tuning, from 40 orders s
 scenarios.)
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Orders scenarios so that the services, groups, producers and topics they target take turns."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from itertools import groupby

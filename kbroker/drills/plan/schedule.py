@@ -1,7 +1,5 @@
 """Decides which scenarios a run tries: first those that every run must try, then the others."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING

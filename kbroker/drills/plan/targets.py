@@ -1,7 +1,5 @@
 """Expands a scenario into one for each service, group, producer or topic that it can target."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import TYPE_CHECKING
 

@@ -6,8 +6,6 @@ scenario uses short timeouts, and the rerun that confirms a failure waits as lon
 allows. So a busy machine does not make a service fail.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Adds the distinct bugs to a report, each with its lines for `[[accept]]` and `[[keep]]`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Works out which essential faults, scenarios, groups, producers and services a run covered."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, get_args
 

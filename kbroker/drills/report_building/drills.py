@@ -1,7 +1,5 @@
 """Combines the verdicts on a drill's scenarios into the `DrillResult` that reports show."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Literal

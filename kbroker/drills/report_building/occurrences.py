@@ -1,7 +1,5 @@
 """Collects each occurrence of an error in a service's rounds, to be grouped into bugs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Names the failures that are only warnings, since correct services have them too. No I/O."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.drills.faults.fault import Does, Exemption

@@ -1,7 +1,5 @@
 """Words what a run has covered, and whether the failures in `[[accept]]` still happen."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text

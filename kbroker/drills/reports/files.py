@@ -1,7 +1,5 @@
 """Formats the report as JSON or JUnit XML. `page.py` has the HTML."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Final

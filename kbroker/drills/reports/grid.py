@@ -6,8 +6,6 @@ or extra load are a list. Each service of a system has its own tables, which are
 they show a failure or a warning.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple

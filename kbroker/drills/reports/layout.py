@@ -4,19 +4,17 @@ This is Sugiyama's method. An arrow that closes a cycle points up. A full row co
 one. An arrow crosses a row in a gap, so it never runs behind a box. Sizes are pixels.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from itertools import pairwise
 from statistics import fmean
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Hashable, Iterable, Sequence
 
-Edge: TypeAlias = tuple[int, int]  # from one box to another, by their indexes
-Point: TypeAlias = tuple[float, float]
+type Edge = tuple[int, int]  # from one box to another, by their indexes
+type Point = tuple[float, float]
 
 ROW_WIDTH_MAX: Final = 900  # of the boxes of one row
 GAP: Final = 16  # between neighbours in a row

@@ -1,7 +1,5 @@
 """Formats the report as one HTML page: the bugs, a summary, the services, scenarios and drills."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 from xml.etree import ElementTree

@@ -5,8 +5,6 @@ name such as `password`. It is then hidden in any text. A short or common passwo
 such a position, since other text may contain it by chance.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,9 +3,7 @@
 A line's state is in capitals only if it fails the run.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias, get_args
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple, get_args
 
 from kbroker.common.text import count_text
 from kbroker.drills.bug_grouping import harm_of, setup_problem
@@ -23,7 +21,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.report_types import DrillFinding, DrillReport, DrillResult
 
-State: TypeAlias = Literal["held", "held so far", "not checked", "UNPROVEN", "BROKEN"]
+type State = Literal["held", "held so far", "not checked", "UNPROVEN", "BROKEN"]
 
 FAILING: Final[tuple[State, ...]] = ("UNPROVEN", "BROKEN")
 TEXT_CHARACTERS_MAX: Final = 63  # with the promise's name, that fills a line of 80

@@ -1,9 +1,7 @@
 """Answers the report's six questions, such as "Does it lose records?", from the drills' results."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal
 
 from kbroker.common.text import count_text
 from kbroker.drills.bug_grouping import RULES
@@ -16,7 +14,7 @@ if TYPE_CHECKING:
     from kbroker.drills.faults.fault import Question
     from kbroker.drills.report_types import DrillFinding, DrillReport, DrillResult
 
-Status: TypeAlias = Literal["failed", "unclear", "warning", "ok", "measured", "not tested"]
+type Status = Literal["failed", "unclear", "warning", "ok", "measured", "not tested"]
 
 # The question in words, the answer if all is well, and the answer after an error.
 QUESTIONS: Final[dict[Question, tuple[str, str, str]]] = {

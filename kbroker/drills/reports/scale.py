@@ -4,8 +4,6 @@ A drill is mostly waiting, and what matters happens within milliseconds. So the 
 of the events, but shortens long pauses and moves the key events apart.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import accumulate, pairwise
 from typing import TYPE_CHECKING, Final

@@ -3,8 +3,6 @@
 The summary is meant for a reader who has not seen the manual.
 """
 
-from __future__ import annotations
-
 import textwrap
 from typing import TYPE_CHECKING, Final
 

@@ -1,11 +1,9 @@
 """Draws a diagram of several services and their topics as inline SVG, with a text version."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from kbroker.common.markup import element
 from kbroker.common.text import count_text, printable
@@ -23,7 +21,7 @@ if TYPE_CHECKING:
 
     from .layout import Edge, Point
 
-Kind: TypeAlias = Literal["service", "topic", "results", "invariant"]
+type Kind = Literal["service", "topic", "results", "invariant"]
 
 SERVICES_MAX: Final = 16
 TOPICS_MAX: Final = 40  # boxes: topics with the same writers and readers share one

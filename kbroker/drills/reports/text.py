@@ -1,7 +1,5 @@
 """Formats the report for a terminal: a line for each drill, then the bugs, in full or in brief."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from dataclasses import fields, replace

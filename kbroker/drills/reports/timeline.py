@@ -5,8 +5,6 @@ size. With several services, each one that a bug involves has a lane for each ki
 every other service has a single lane.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 

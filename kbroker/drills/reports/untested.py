@@ -1,7 +1,5 @@
 """Lists what a run has not tested, and what the user can do about it. The gravest comes first."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, printable

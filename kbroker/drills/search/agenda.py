@@ -5,8 +5,6 @@ of the search, so that they end within the time budget and delay nothing else. T
 them only when no short scenario is left.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from contextlib import contextmanager
 from itertools import islice

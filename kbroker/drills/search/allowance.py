@@ -11,8 +11,6 @@ recurs is never dropped for lack of time, because these may exceed the limit:
 - the reruns of a sequence of scenarios from a `[[keep]]` entry
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

@@ -1,7 +1,5 @@
 """Tells the user of a suspected bug before its reruns, and then whether they confirm it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.drills.bug_keys import bug_of

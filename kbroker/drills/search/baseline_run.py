@@ -6,8 +6,6 @@ placeholders, the service is not restarted in between, which shows whether fault
 without restarts too.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final

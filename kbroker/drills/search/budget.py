@@ -1,7 +1,5 @@
 """Estimates how long scenarios will take, and tracks how much of the search's time is left."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Final
 

@@ -8,8 +8,6 @@ A failure is confirmed by one rerun with long waits, for which the other paralle
 that they cannot be its cause. It is reported at once, and then reduced while they go on.
 """
 
-from __future__ import annotations
-
 import math
 from contextlib import nullcontext
 from dataclasses import replace

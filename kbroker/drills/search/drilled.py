@@ -1,11 +1,9 @@
 """Runs a service first without faults and then under fault scenarios, and builds the report."""
 
-from __future__ import annotations
-
 import math
 import random
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -47,7 +45,7 @@ if TYPE_CHECKING:
     from kbroker.drills.report_types import DrillResult
 
     # Is called with the unit of progress (such as "scenarios"), the number done, and the total.
-    OnProgress: TypeAlias = Callable[[str, int, int], None]
+    type OnProgress = Callable[[str, int, int], None]
 
 PROGRESS_EVERY_S: Final = 1.0
 ORDERS: Final = 1_000_000  # a run without --order draws a random one below this

@@ -6,8 +6,6 @@ loss or duplicates that the fault does not explain, a fresh service is run witho
 long as the problem took to appear.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Explains a failed baseline run by a placeholder, such as {bootstrap}, that was not replaced."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple

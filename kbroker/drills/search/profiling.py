@@ -1,7 +1,5 @@
 """Measures in the baseline run how each service uses Kafka, and how fast it is (`Profile`)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from statistics import median_high

@@ -1,7 +1,5 @@
 """Checks that the baseline run exercised each service, each --link proxy and --feed."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError, address_text

@@ -1,7 +1,5 @@
 """Shrinks the parameters of a failed scenario, such as an outage's length, while it fails."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.drills.faults.fault import Target

@@ -5,8 +5,6 @@ budget, parallel jobs or known bugs; `confirmer.py` adds those. `allowance.py` s
 exceed their time limit.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 

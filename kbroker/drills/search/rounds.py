@@ -1,7 +1,5 @@
 """Runs rounds on one start of the service, and judges them."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Starts the service for the search and for its reruns, and keeps the list of all harm seen."""
 
-from __future__ import annotations
-
 import math
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Final

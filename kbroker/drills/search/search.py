@@ -5,8 +5,6 @@ further scenarios without a restart for as long as it can. Rounds with an error 
 `Confirmer`, which occupies one job.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter, deque
 from dataclasses import replace

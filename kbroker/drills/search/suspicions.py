@@ -9,8 +9,6 @@ depend on it. They may also for each new kind of error, so that a hang does not 
 because a loss was found first. Other failures get reruns only if these should fit into the budget.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Records the time that is spent on each scenario, and tells the user when some work takes long."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from contextlib import asynccontextmanager
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ have nine digits, fit a 32-bit integer and take five bytes as a varint, so that 
 changes no length in a binary value.
 """
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple

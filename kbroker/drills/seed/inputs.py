@@ -5,8 +5,6 @@ round knows when the service is at work. The other topics, such as the tables of
 beforehand.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from dataclasses import replace

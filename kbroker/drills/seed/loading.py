@@ -1,7 +1,5 @@
 """Reads the --seed file, which holds the input records of a drill."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.harness.control.seed import read_seed

@@ -5,8 +5,6 @@ however the service has escaped them. Strings are changed before schema encoding
 can reject the change.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Runs the command of a test suite, and keeps the end of its output."""
 
-from __future__ import annotations
-
 import signal
 from typing import TYPE_CHECKING, Final
 

@@ -3,8 +3,6 @@
 This also runs in each broker that the suite starts itself.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

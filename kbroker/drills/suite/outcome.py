@@ -1,7 +1,5 @@
 """Combines the brokers' reports on one run of a test suite, and its failures, into a result."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Final

@@ -5,10 +5,8 @@ exceptions: `early-eviction` can make a consumer skip records, and `short-outage
 writes of idempotent producers.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal
 
 from kbroker.drills import catalogue
 from kbroker.drills.faults.fault import Timing
@@ -28,7 +26,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.triggers.steps import Do
 
 # The baseline run shows whether these are met.
-SuiteNeed: TypeAlias = Literal[
+type SuiteNeed = Literal[
     "cluster", "writes", "refusable-writes", "fetches", "commits", "transactions"
 ]
 

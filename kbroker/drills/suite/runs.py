@@ -4,8 +4,6 @@ The suite finds a broker in KAFKA_BOOTSTRAP_SERVERS. Brokers that it starts itse
 drill from the KBROKER_TEST_* variables, and each writes its report to a file in one directory.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Wraps a produced record batch, and decodes its records only if a checker rule needs them."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple

@@ -3,8 +3,6 @@
 The counts show how much traffic a report without findings is based on.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Passes events to all rules, and collects their findings. A rule that raises is switched off."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections import deque

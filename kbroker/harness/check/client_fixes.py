@@ -1,7 +1,5 @@
 """Text for findings: a client's name, and fixes worded for its framework or library."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .libraries import framework_behind, spelled

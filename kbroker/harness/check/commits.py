@@ -1,7 +1,5 @@
 """Base class of rules that check one offset commit. Aborted commits are not reported."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from .rule import CheckRule

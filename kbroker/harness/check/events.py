@@ -1,10 +1,8 @@
 """The events that describe client requests to the checker, which gets them in time order."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields
 from functools import cached_property
-from typing import Any, Final, Literal, NamedTuple, Protocol, TypeAlias
+from typing import Any, Final, Literal, NamedTuple, Protocol
 
 from .batches import Batch
 
@@ -12,7 +10,7 @@ NO_OFFSET: Final = -1
 LOST: Final = "a lost response"  # the `failure` of a write whose client got no response
 SERVICE_LISTENER: Final = "KBROKER_SERVICE_"  # how the name of a service's own listener begins
 
-ClientKey: TypeAlias = tuple[str, str]
+type ClientKey = tuple[str, str]
 
 
 class Origin(NamedTuple):
@@ -288,7 +286,7 @@ class Described(Event):
 
 
 # A member's client id, its subscribed topics, and the partitions that it had and has now.
-Share: TypeAlias = tuple[str, list[str], list[tuple[str, int]], list[tuple[str, int]]]
+type Share = tuple[str, list[str], list[tuple[str, int]], list[tuple[str, int]]]
 
 
 @dataclass
@@ -330,7 +328,7 @@ class ShareAcquired(Event):
     is_read_committed: bool = False
 
 
-Verb: TypeAlias = Literal["accepted", "released", "rejected", "renewed"]
+type Verb = Literal["accepted", "released", "rejected", "renewed"]
 
 
 @dataclass
@@ -352,7 +350,7 @@ class ShareStarts(Event):
     offsets: dict[tuple[str, int], int]
 
 
-Packed: TypeAlias = tuple[str, tuple[Any, ...], list[Any]]
+type Packed = tuple[str, tuple[Any, ...], list[Any]]
 _KINDS: Final = {kind.__name__: kind for kind in Event.__subclasses__()}
 _NAMES: Final = {name: [each.name for each in fields(kind)][1:] for name, kind in _KINDS.items()}
 

@@ -1,14 +1,12 @@
 """The findings in which the checker reports the mistakes of Kafka clients."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal
 
 if TYPE_CHECKING:
     from .events import Origin
 
-Level: TypeAlias = Literal["error", "warning", "note"]
+type Level = Literal["error", "warning", "note"]
 LEVELS: Final[tuple[Level, ...]] = ("error", "warning", "note")
 
 

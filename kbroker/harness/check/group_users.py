@@ -1,7 +1,5 @@
 """Tracks which services use each consumer group, since a Fetch request names no group."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -3,10 +3,8 @@
 They are recorded even if the application handled them well. `control/reports.py` formats them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias, get_args
+from typing import TYPE_CHECKING, Final, Literal, get_args
 
 from .events import NO_OFFSET, Committed, Dropped, Evicted, Failed, Resumed, Served, Written
 from .rule import ENTRIES_MAX, Table
@@ -15,7 +13,7 @@ if TYPE_CHECKING:
     from .events import ClientKey, Event, Place
 
 # Those that most often explain a failed test come first.
-Kind: TypeAlias = Literal[
+Kind = Literal[
     "redelivered",
     "unacknowledged",
     "refused",

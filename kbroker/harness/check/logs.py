@@ -1,7 +1,5 @@
 """The queries that the checker's rules make about partition logs, and their results."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:

@@ -10,8 +10,6 @@ topic count as the output of a group only if all of this holds:
 - The group does not read that topic, and the producer's connection has not written its input.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from dataclasses import dataclass, field

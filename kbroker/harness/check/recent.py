@@ -1,7 +1,5 @@
 """Keeps recently produced batches, because a delayed request can finish after its own retry."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import TYPE_CHECKING, Final
 

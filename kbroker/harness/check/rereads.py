@@ -1,7 +1,5 @@
 """Detects that an application has read input again, which can explain duplicate output."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

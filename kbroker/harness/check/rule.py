@@ -1,9 +1,7 @@
 """The base class of the checker's rules, and the size-limited dicts that hold their state."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
-from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 from kbroker.common.text import printable
 
@@ -20,7 +18,7 @@ if TYPE_CHECKING:
 ENTRIES_MAX: Final = 10_000
 GRACE_S: Final = 10.0  # the time that a client has to disprove a suspicion
 
-Claim: TypeAlias = CheckFinding | LogQuestion
+type Claim = CheckFinding | LogQuestion
 
 
 class Table[K, V](OrderedDict[K, V]):

@@ -1,7 +1,5 @@
 """Accepts TCP connections for the test hub (`Hub`) and for the HTTP services."""
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from typing import TYPE_CHECKING

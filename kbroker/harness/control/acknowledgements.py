@@ -1,7 +1,5 @@
 """Reads the acknowledgements in a ShareFetch or a ShareAcknowledge (KIP-932)."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from typing import TYPE_CHECKING, Final, NamedTuple
 

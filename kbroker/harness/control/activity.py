@@ -1,7 +1,5 @@
 """Finds in the journal what one test and its clients did, on a broker that tests may share."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple

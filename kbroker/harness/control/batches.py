@@ -6,8 +6,6 @@ batch keeps its base offset and its last offset, whichever records remain.
 Of the topic's settings, only the size limits apply to such a batch.
 """
 
-from __future__ import annotations
-
 import zlib
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -11,15 +11,12 @@ A call may be sent to another process, as a name and keyword arguments. So param
 keyword-only, and arguments and results must be of built-in types, not subclasses (`messages.py`).
 """
 
-from __future__ import annotations
-
 from typing import (
     TYPE_CHECKING,
     Any,
     Concatenate,
     NotRequired,
     Protocol,
-    TypeAlias,
     TypedDict,
 )
 
@@ -35,9 +32,9 @@ if TYPE_CHECKING:
     type HubMethod[**P, T] = Callable[Concatenate[HubCalls, P], Awaitable[T]]
 
     # By the partition that a seed's entries name, or "": their number and their digest.
-    Written: TypeAlias = dict[str, tuple[int, str]]
+    type Written = dict[str, tuple[int, str]]
     # The digest of entries that may be written in part, and each partition's end offset before.
-    Writing: TypeAlias = tuple[str, list[int]]
+    type Writing = tuple[str, list[int]]
 
     class SeedNote(TypedDict):
         """What a seed has written to a topic."""
@@ -46,7 +43,7 @@ if TYPE_CHECKING:
         writing: Writing | None
 
     # By the topic's id in hex. 0.25.0 noted the digest of its lines, or "" until all were written.
-    SeedNotes: TypeAlias = dict[str, SeedNote | str]
+    type SeedNotes = dict[str, SeedNote | str]
 
     class SeedState(TypedDict):
         """What a node knows that matters to a seed."""
@@ -76,9 +73,9 @@ if TYPE_CHECKING:
 
 
 # The content of each file by its path, and None for a directory, which comes before its files.
-Files: TypeAlias = dict[str, bytes | None]
+type Files = dict[str, bytes | None]
 # By group and member.
-Assigned: TypeAlias = dict[tuple[str, str], tuple[float, int | None] | None]
+type Assigned = dict[tuple[str, str], tuple[float, int | None] | None]
 
 
 class Calls(Protocol):

@@ -3,8 +3,6 @@
 The events of the nodes are merged by time. Imported only with --check.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final

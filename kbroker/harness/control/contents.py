@@ -1,7 +1,5 @@
 """Reads a topic for the report of a failed test, and finds the records that a fetch returned."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import deque
 from dataclasses import dataclass, field

@@ -1,8 +1,6 @@
 """The entries that `produce` and a `--seed` file write: records, gaps, transactions, batches."""
 
-from __future__ import annotations
-
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from kbroker.client.record_json.forms import GivenRecord
 
@@ -30,4 +28,4 @@ class Transaction(NamedTuple):
     stays_open: bool = False
 
 
-Entry: TypeAlias = GivenRecord | Gap | Transaction | Batch
+type Entry = GivenRecord | Gap | Transaction | Batch

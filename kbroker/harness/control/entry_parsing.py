@@ -5,8 +5,6 @@
 {"topic": "orders", "batch": [{"value": "v"}], "compression": "gzip", "removed_last": 2}
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.client.record_json.forms import own_fields, parse_record, parse_timestamp

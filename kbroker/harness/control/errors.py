@@ -1,7 +1,5 @@
 """The errors of operations. The test's process imports this module, so it must not import Trio."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError

@@ -1,7 +1,5 @@
 """The report of a failed test: errors, nodes that are down, deletions, topics and groups."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """The events that the journal of requests lacks: the test's operations, and the brokers' own."""
 
-from __future__ import annotations
-
 import reprlib
 import time
 from collections import defaultdict, deque

@@ -1,7 +1,5 @@
 """Connects the test hub (`Hub`) to its brokers, in one event loop or over loopback TCP."""
 
-from __future__ import annotations
-
 import hmac
 import os
 import socket

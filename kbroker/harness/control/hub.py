@@ -1,7 +1,5 @@
 """The test hub and its state: the nodes, the fault rules, the clock and the snapshots."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, fields

@@ -1,7 +1,5 @@
 """Serves the remote calls that a node makes to its test hub (`Hub`)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.failures import Failure

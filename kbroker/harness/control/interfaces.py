@@ -1,7 +1,5 @@
 """The interfaces of what plugs into the test hub: checker, drill and schema registry."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:

@@ -9,8 +9,6 @@ as it arrived, and converted when it is first read. Handlers change the requests
 A converted request is kept serialized, which takes a fifth of the memory and has a known size.
 """
 
-from __future__ import annotations
-
 import marshal
 import time
 from collections import defaultdict, deque

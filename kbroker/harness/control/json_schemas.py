@@ -1,7 +1,5 @@
 """Converts the parameters of operations, and the types of `results.py`, to JSON Schema."""
 
-from __future__ import annotations
-
 from types import NoneType, UnionType
 from typing import (
     TYPE_CHECKING,

@@ -4,8 +4,6 @@ It is the number of records that a consumer with read_committed would get from t
 offsets on, in all partitions of its topics. A partition without a commit counts from its start.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 

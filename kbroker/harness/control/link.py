@@ -1,7 +1,5 @@
 """Remote calls in both directions over one connection, in the format of `messages.py`."""
 
-from __future__ import annotations
-
 import itertools
 import logging
 from contextlib import asynccontextmanager, suppress

@@ -10,11 +10,9 @@ nothing is decoded before that is checked. Then each message is a tuple:
 The test's process imports this module, so it must not import Trio.
 """
 
-from __future__ import annotations
-
 import marshal
 import struct
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from .errors import BY_NAME
 
@@ -26,8 +24,8 @@ LENGTH: Final = struct.Struct(">I")
 # The hub keeps the time limits of operations. A caller's additional one is for a hub that hangs.
 PATIENCE_S: Final = 240.0
 
-Message: TypeAlias = tuple[int, int, str, Any]
-Fields: TypeAlias = dict[str, Any]
+type Message = tuple[int, int, str, Any]
+type Fields = dict[str, Any]
 
 
 class HubAddress(NamedTuple):

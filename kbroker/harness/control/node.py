@@ -1,7 +1,5 @@
 """The test hub's handle on a node: remote calls to it, and a stream to its broker."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Concatenate, Final
 

@@ -1,7 +1,5 @@
 """Waits for a condition by polling, and says what was missing if the time runs out."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

@@ -1,7 +1,5 @@
 """Shows a record in one line, for the report and the timeline of a failed test."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -3,8 +3,6 @@
 A test's process imports this module, so it must import neither Trio nor the checker.
 """
 
-from __future__ import annotations
-
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 

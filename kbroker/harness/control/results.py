@@ -4,10 +4,10 @@ A TypedDict is an object, a NamedTuple is an array, and `bytes` is a string or {
 Each class's name and docstring appear in the libraries for Java, Go and Node.
 """
 
-from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypeAlias, TypedDict
+from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypedDict
 
-Long: TypeAlias = Annotated[int, "int64"]  # a plain `int` has 32 bits
-Seconds: TypeAlias = Annotated[float, "seconds"]
+Long = Annotated[int, "int64"]  # a plain `int` has 32 bits
+Seconds = Annotated[float, "seconds"]
 
 
 class Warnings(TypedDict):

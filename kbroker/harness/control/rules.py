@@ -1,7 +1,5 @@
 """Fault rules. Each node matches them, but matches are counted centrally for the whole cluster."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING, Final, NamedTuple
 

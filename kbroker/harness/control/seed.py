@@ -16,13 +16,11 @@ If the broker's retention would delete a record of the seed within a day, the ag
 record is added to the topic's `retention.ms`. That record then stays as long as a new one would.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeAlias, TypeGuard
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeGuard
 
 from kbroker.client.record_json.exports import FORM_FIELDS, named_form, tool_of
 from kbroker.client.record_json.forms import (
@@ -73,7 +71,7 @@ if TYPE_CHECKING:
         async def spread_metadata(self) -> None: ...
 
     # It also gets the topics whose records are to be written.
-    PlantSchemas: TypeAlias = Callable[
+    type PlantSchemas = Callable[
         [Nodes, Cluster, list[str]], Awaitable[dict[str, list[Entry]] | None]
     ]
 

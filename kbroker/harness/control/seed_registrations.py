@@ -10,8 +10,6 @@ Another line then says which of these ids a topic's keys or values begin with:
 {"topic": "orders", "value_schemas": {"7": "orders-value"}}
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -5,8 +5,6 @@ strings, a list, or a dict with strings as keys, perhaps with `| None`. The oper
 items of the type `object`.
 """
 
-from __future__ import annotations
-
 import inspect
 from dataclasses import dataclass, replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """The topics and groups in the report of a failed test. Those that the test has used come first."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field

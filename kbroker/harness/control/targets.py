@@ -3,8 +3,6 @@
 Kafka's messages name these in a few regular ways, so one traversal serves all APIs.
 """
 
-from __future__ import annotations
-
 from copy import copy
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple

@@ -3,8 +3,6 @@
 Each start of the cluster writes `server.properties` anew, so that it says what the command said.
 """
 
-from __future__ import annotations
-
 import glob
 import os
 import re

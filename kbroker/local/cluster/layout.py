@@ -4,8 +4,6 @@ Each node is both broker and controller. Tests use this module in their own proc
 and files may be patched, so it uses the C socket module and imports nothing from the broker.
 """
 
-from __future__ import annotations
-
 import _socket
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, Self

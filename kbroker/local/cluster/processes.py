@@ -5,8 +5,6 @@ of them most of its start. From then on a node depends on nobody: it can be kill
 started again by hand.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

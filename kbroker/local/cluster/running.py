@@ -1,7 +1,5 @@
 """Runs a cluster on this machine: its files, its processes, and a task while all nodes serve."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -4,8 +4,6 @@ A node serves clients once it is unfenced itself, and a topic is created once on
 other nodes replay those records later.
 """
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack, suppress
 from typing import TYPE_CHECKING, Final
 

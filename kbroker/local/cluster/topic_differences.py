@@ -5,8 +5,6 @@ what the start names is compared, since clients may have changed the rest on pur
 broker has refused a topic that would delete more than was asked (`node/stored_topics.py`).
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """Creates the topics that a cluster is started with."""
 
-from __future__ import annotations
-
 from itertools import starmap
 from typing import TYPE_CHECKING
 

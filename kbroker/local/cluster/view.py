@@ -1,7 +1,5 @@
 """Prints changes in a local cluster: controller, fenced brokers, leaderless partitions."""
 
-from __future__ import annotations
-
 import sys
 import time
 from typing import TYPE_CHECKING, Final, NamedTuple

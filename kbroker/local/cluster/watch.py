@@ -1,7 +1,5 @@
 """Supervises the processes of a cluster from start to exit."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

@@ -4,8 +4,6 @@ The key `kbroker.secure.dir` names a directory with the secrets. `local.settings
 replaces it with Kafka's own keys, so that no configuration file has to hold a password.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 SECURE_DIR: Final = "kbroker.secure.dir"

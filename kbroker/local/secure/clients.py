@@ -3,8 +3,6 @@
 A test's process uses this module, so it imports nothing of the broker.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from . import ADMIN

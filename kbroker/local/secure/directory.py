@@ -4,8 +4,6 @@
 may open the directory at the same time, and a start that was interrupted leaves nothing broken.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

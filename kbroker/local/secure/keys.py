@@ -1,7 +1,5 @@
 """Replaces `kbroker.secure.dir` with Kafka's keys: every listener becomes SASL_SSL."""
 
-from __future__ import annotations
-
 import os
 import re
 from typing import TYPE_CHECKING, Final

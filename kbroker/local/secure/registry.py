@@ -1,7 +1,5 @@
 """When a broker's schema registry gets a login, and the clients' settings for it."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Final
 

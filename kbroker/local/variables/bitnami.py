@@ -6,8 +6,6 @@ Beyond loopback, no user gets the image's well-known password unless a variable 
 keys are written, a password that no variable gives is the empty string.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import re

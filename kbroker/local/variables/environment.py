@@ -7,8 +7,6 @@ CLUSTER_ID is the cluster id for a new data directory.
 If only KAFKA_ADVERTISED_LISTENERS is set, `listeners` is derived from it, as the images do.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """The security variables of Apache Kafka's container image that are not configuration keys."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Final
 

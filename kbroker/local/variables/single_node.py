@@ -4,8 +4,6 @@ Confluent's confluent-local and Bitnami's older images fill in the roles and the
 node, and give the internal topics one replica. With Kafka's three, no group would ever work.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.files.listener_texts import VOTERS, controller_name, entries, name_of

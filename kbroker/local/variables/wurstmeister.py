@@ -1,7 +1,5 @@
 """The topics in KAFKA_CREATE_TOPICS, a variable of wurstmeister's image."""
 
-from __future__ import annotations
-
 import logging
 import re
 from typing import TYPE_CHECKING, Final

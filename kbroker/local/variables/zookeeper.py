@@ -5,8 +5,6 @@ everything else that a member of a quorum needs is derived from that key. Withou
 broker whose keys show that it is one of several is refused.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import socket

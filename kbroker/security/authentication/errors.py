@@ -1,7 +1,5 @@
 """The errors of a failed login or TLS handshake."""
 
-from __future__ import annotations
-
 
 class AuthenticationError(Exception):
     """A login failed. The text goes to the log, so it never contains a secret."""

@@ -1,7 +1,5 @@
 """Turns passwords into SCRAM credentials, and parses the syntax of `--add-scram`."""
 
-from __future__ import annotations
-
 import re
 import secrets
 from base64 import b64decode

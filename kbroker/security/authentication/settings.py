@@ -1,7 +1,5 @@
 """Looks up the security keys of one listener or client, and reads the files that they name."""
 
-from __future__ import annotations
-
 import os
 import stat
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The security of each side of a connection: a listener's, and a client's."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 

@@ -5,8 +5,6 @@ either the result is a denial, unless the resource has no ACL at all and
 `allow.everyone.if.no.acl.found` is set. Source: StandardAuthorizerData.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

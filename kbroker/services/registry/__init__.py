@@ -5,8 +5,6 @@
 One encoder serves seeds, commands, operations and the console.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.common.extras import why_missing

@@ -1,7 +1,5 @@
 """The registry as the test operations, the checker and the console of its own process use it."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from itertools import islice

@@ -14,8 +14,6 @@ same or keep their order. Using a budget up takes about a second, and up to two 
 input, in a thread beside the broker. docs/registry.md#the-budget says what users see then.
 """
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """A cache that is bounded by the sizes of its values."""
 
-from __future__ import annotations
-
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Hashable

@@ -4,8 +4,6 @@ A registry can only check a schema whose references it has. So a schema that use
 same check, which is not registered yet, is checked by kbroker's rules in a copy of its subject.
 """
 
-from __future__ import annotations
-
 import json
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -10,8 +10,6 @@ Without `keeps_misfits`, that holds only for a broken record, whose id is known 
 subject or from other records: any other id would later be decoded with whichever schema gets it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from functools import cache, lru_cache, partial

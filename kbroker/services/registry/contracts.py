@@ -3,17 +3,15 @@
 Both are kept as JSON objects in one form: sorted, and without empty members.
 """
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final
 
 from .errors import Code, RegistryError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-Fields: TypeAlias = dict[str, Any]
+type Fields = dict[str, Any]
 
 VERSION_PROPERTY: Final = "confluent:version"
 RULE_NAME_MAX: Final = 64

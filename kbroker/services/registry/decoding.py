@@ -8,8 +8,6 @@ Protobuf, a hyphen in a name becomes `_`, and a schema that repeats a field's nu
 be used.
 """
 
-from __future__ import annotations
-
 import json
 import time
 import weakref

@@ -4,15 +4,13 @@ Seeds, `kbroker produce`, the test operation and the console all use `encode_rec
 only in where they find schemas.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from base64 import b64encode
 from contextlib import suppress
 from decimal import Decimal
 from functools import lru_cache
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 from uuid import UUID
 
 from kbroker.client.record_json.forms import GivenRecord
@@ -38,9 +36,9 @@ if TYPE_CHECKING:
     from .state import State
 
 # A schema with its id or GUID.
-Found: TypeAlias = "tuple[int | str, Source]"
+type Found = tuple[int | str, Source]
 # Raises ValueError or RegistryError if there is no such schema.
-Find: TypeAlias = "Callable[[SchemaName], Found]"
+type Find = Callable[[SchemaName], Found]
 
 SUBJECTS_MAX: Final = 32  # whose schemas are kept for one input
 JSON_BYTES_MAX: Final = 16 << 20  # of one key or value

@@ -4,8 +4,6 @@ Test suites compare messages. So where Confluent's registry has a fixed one, our
 in its mistakes of grammar and spacing.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 

@@ -4,8 +4,6 @@ A topic gets all versions of its own two subjects, and those of other subjects t
 these versions need. Bytes that only begin like a schema id, as a number may, need none.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, Final

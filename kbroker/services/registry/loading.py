@@ -3,8 +3,6 @@
 A subject that the registry has keeps its compatibility level, and refuses what does not fit it.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from http import HTTPStatus
 from typing import TYPE_CHECKING

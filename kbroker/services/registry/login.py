@@ -1,7 +1,5 @@
 """The registry's login, USER:PASSWORD, which clients send with HTTP Basic (RFC 7617)."""
 
-from __future__ import annotations
-
 import os
 from base64 import b64encode
 

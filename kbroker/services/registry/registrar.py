@@ -3,8 +3,6 @@
 `seeding.py` does so in a state in memory, and `loading.py` in any registry over HTTP.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, NamedTuple

@@ -7,8 +7,6 @@ offsets since the previous takeover are complete, or that takeover is the topic'
 writer overwrites void records, so that they stay void when the takeover is gone.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from contextlib import suppress

@@ -1,18 +1,16 @@
 """A schema as requests, responses and records carry it, and its GUID."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from decimal import Decimal
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from .contracts import hashed_parts, metadata_from, rule_set_from
 from .errors import Code, InvalidSchema, RegistryError
 from .subjects import in_context
 
-Fields: TypeAlias = dict[str, Any]
+type Fields = dict[str, Any]
 
 AVRO, JSON, PROTOBUF = TYPES = ("AVRO", "JSON", "PROTOBUF")
 LATEST: Final = -1

@@ -7,8 +7,6 @@ A SEED record notes the lines that a subject has got. A later start on the same 
 the other lines, and so leaves what the user has deleted or configured since.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

@@ -1,7 +1,5 @@
 """The registry of a hub, as the commands, the fixtures and the drills all serve it."""
 
-from __future__ import annotations
-
 import secrets
 from typing import TYPE_CHECKING
 

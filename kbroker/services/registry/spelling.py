@@ -1,11 +1,9 @@
 """Recognizes a schema in another spelling than the stored one."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from .budget import within
 from .errors import InvalidSchema
@@ -19,7 +17,7 @@ if TYPE_CHECKING:
     from .formats.protobuf.schema import ProtobufSchema
     from .schema import Fields, Schema
 
-Structure: TypeAlias = tuple[str, dict[str, str]]  # digests of the root and of each named type
+type Structure = tuple[str, dict[str, str]]  # digests of the root and of each named type
 
 _PRIMITIVES: Final = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
 _NAMED: Final = ("record", "error", "enum", "fixed")

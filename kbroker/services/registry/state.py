@@ -3,18 +3,16 @@
 The state changes only in `replay`, except that `count_ids` can add the ids of lost records.
 """
 
-from __future__ import annotations
-
 import json
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from .errors import Code, InvalidSchema, RegistryError, subject_not_found
 from .schema import LATEST, Fields, Reference, Schema, compact_json, schema_from
 from .spelling import Structure, outline, own_structure
 from .subjects import DEFAULT_CONTEXT, GLOBAL_CONTEXT, context_of, in_context, is_within
 
-Record: TypeAlias = tuple[Fields, Fields | None]  # a key, and a value or a tombstone
-Place: TypeAlias = tuple[str, int]  # a subject and a version's number
+type Record = tuple[Fields, Fields | None]  # a key, and a value or a tombstone
+type Place = tuple[str, int]  # a subject and a version's number
 
 CONFIG: Final = "CONFIG"
 MODE: Final = "MODE"

@@ -7,8 +7,6 @@ anew, and only the highest ids are kept: records in other topics may still have 
 nodes keep those ids in a file too, for a registry that starts after the loss.
 """
 
-from __future__ import annotations
-
 import logging
 import secrets
 from contextlib import asynccontextmanager, suppress

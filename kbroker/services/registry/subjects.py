@@ -1,7 +1,5 @@
 """Subject names. `:.NAME:subject` is in the context `.NAME`, and any other name is in `.`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 DEFAULT_CONTEXT: Final = "."

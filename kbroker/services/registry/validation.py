@@ -1,7 +1,5 @@
 """Reads from the environment whether the registry validates new schemas by default."""
 
-from __future__ import annotations
-
 import os
 
 from kbroker.common.inputs import UserError

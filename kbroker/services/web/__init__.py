@@ -4,8 +4,6 @@
 application. This module itself imports neither library.
 """
 
-from __future__ import annotations
-
 from kbroker.common.extras import why_missing
 from kbroker.common.inputs import UserError
 

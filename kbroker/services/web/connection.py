@@ -5,8 +5,6 @@ connections. So each accepted socket goes to Hypercorn's `TCPServer`. That is an
 this module uses it, and pyproject.toml caps Hypercorn's version.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import sys

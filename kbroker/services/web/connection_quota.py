@@ -4,8 +4,6 @@ A client beyond the quota waits in the listen backlog, where it costs no descrip
 idle connections are closed, and so are those of HTTP/1 after their next response.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from contextlib import contextmanager

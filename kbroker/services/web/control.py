@@ -10,8 +10,6 @@ inside its process. A node whose process was killed is reached again once it is 
 reach the operations through a separate loopback port with a random secret.
 """
 
-from __future__ import annotations
-
 import json
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Renders pages of samples in Prometheus's text format, one page in each turn."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

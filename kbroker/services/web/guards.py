@@ -7,8 +7,6 @@ An accepted request waits for its turn after its body is read. An unread body wo
 requests of an HTTP/2 connection, also those that have a turn.
 """
 
-from __future__ import annotations
-
 import hmac
 import os
 import re

@@ -4,8 +4,6 @@ A web page whose own name resolves to a server's address could read its response
 Such a page needs a registered domain, so IP addresses and names without a dot are safe to accept.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Serves /metrics, /health and /ready for all nodes of a hub."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from http import HTTPStatus

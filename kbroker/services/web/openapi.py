@@ -1,7 +1,5 @@
 """The OpenAPI 3.1 description of the test operations, derived from their signatures."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.control.json_schemas import Schemas

@@ -1,7 +1,5 @@
 """The order in which the responses of one HTTP/2 connection are sent."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 
 from priority.priority import DeadlockError, MissingStreamError, TooManyStreamsError

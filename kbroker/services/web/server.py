@@ -1,7 +1,5 @@
 """Serves an ASGI application in the current Trio run."""
 
-from __future__ import annotations
-
 import socket
 from functools import partial
 from typing import TYPE_CHECKING, Any

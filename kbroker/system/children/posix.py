@@ -1,7 +1,5 @@
 """Children on Linux, macOS and the BSDs, where each is a fork."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

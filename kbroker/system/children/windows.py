@@ -1,7 +1,5 @@
 """Children on Windows, where each is a command. `posix.py` says what each name means."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The types that the functions for commands return."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:

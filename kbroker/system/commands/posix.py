@@ -1,7 +1,5 @@
 """Commands on Linux, macOS and the BSDs, and lines for a POSIX shell."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shlex

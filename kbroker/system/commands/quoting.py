@@ -1,7 +1,5 @@
 """Quotes words for PowerShell and for batch files. This is only text, so any system can test it."""
 
-from __future__ import annotations
-
 import errno
 import re
 import shlex

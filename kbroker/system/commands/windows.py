@@ -1,7 +1,5 @@
 """Commands on Windows, and lines for PowerShell. `posix.py` says what each name means."""
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

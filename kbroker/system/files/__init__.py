@@ -5,8 +5,6 @@ failure. Pass the path of a broker's data through `native_path` before a call of
 library: on Windows it may be too long for that call, or be taken for the name of a device.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import suppress

@@ -4,8 +4,6 @@ There `fsync` only hands a file to the drive. `F_FULLFSYNC` takes many milliseco
 it also makes everything durable that was handed to the same device before it.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import sys

@@ -1,7 +1,5 @@
 """Errors that need more than a report: a call that is not supported, and a file that is held."""
 
-from __future__ import annotations
-
 import errno
 import time
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ A Python that was built for an old glibc, as conda-forge's are, lacks the consta
 `os.preadv` refuses every flag. It calls the C library of the machine through ctypes.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from functools import cache

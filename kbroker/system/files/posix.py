@@ -1,7 +1,5 @@
 """Files on Linux, macOS and the BSDs. The docstrings here are the contract for every system."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """Linux's syncfs(2), and where it is as safe as an fsync of every file."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

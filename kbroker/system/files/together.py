@@ -3,8 +3,6 @@
 A disk takes hardly longer for many syncs than for one, but only if they are issued together.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Files on Windows. `posix.py` has the contract of each function."""
 
-from __future__ import annotations
-
 import bisect
 import errno
 import msvcrt

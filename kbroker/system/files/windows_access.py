@@ -1,7 +1,5 @@
 """Owners and access control lists on Windows. Users and groups are named by their SIDs."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from functools import cache
 from typing import Any, Final, NamedTuple

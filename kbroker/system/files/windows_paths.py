@@ -1,7 +1,5 @@
 """Extended paths, with which Windows accepts long paths, and names such as `aux.events-0`."""
 
-from __future__ import annotations
-
 import ntpath
 from typing import Final
 

@@ -3,8 +3,6 @@
 A guard kills its processes if kbroker itself is killed.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import signal

@@ -6,8 +6,6 @@ its id and its start together, and is signalled only right after it was listed.
 The guard of `posix.py` runs this file as a script, so it imports only the standard library.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

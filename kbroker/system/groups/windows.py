@@ -1,7 +1,5 @@
 """Windows has no such groups. `commands.open_job` can only end a command's descendants there."""
 
-from __future__ import annotations
-
 import errno
 from typing import NoReturn
 

@@ -1,7 +1,5 @@
 """Processes on Linux, macOS and the BSDs."""
 
-from __future__ import annotations
-
 import os
 import resource
 import signal

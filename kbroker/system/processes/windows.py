@@ -4,8 +4,6 @@ One process cannot send SIGTERM to another here. So a process that accepts stop 
 named event, and then raises SIGTERM in itself.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

@@ -1,7 +1,5 @@
 """The types that the functions for sockets take and return."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 

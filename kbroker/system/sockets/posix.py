@@ -1,7 +1,5 @@
 """Sockets on Linux, macOS and the BSDs."""
 
-from __future__ import annotations
-
 import errno
 import os
 import select

@@ -1,7 +1,5 @@
 """Sockets on Windows. `posix.py` says what each name means."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -1,7 +1,5 @@
 """What a template needs to know of the work that its workers do."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:

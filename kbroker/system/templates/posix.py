@@ -4,8 +4,6 @@ For each worker the test's process sends one end of a socket pair, over the sock
 template's standard input. Forks of the test's process may do so too, because a message is one byte.
 """
 
-from __future__ import annotations
-
 import _socket
 import array
 import os

@@ -5,8 +5,6 @@ which is a pipe. It closes when the parent ends, even if that is killed. A worke
 notices the end of the test's process by its channel.
 """
 
-from __future__ import annotations
-
 import _socket
 import marshal
 import msvcrt

@@ -1,7 +1,5 @@
 """The types that the functions for usage return."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Takes samples of processes from Linux's /proc."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket

@@ -1,7 +1,5 @@
 """Finds the CPU and the memory that this process gets on Linux, also in a container."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -4,8 +4,6 @@ It asks only about single processes: without root, macOS refuses the list of all
 tells nothing of another user's process. Without psutil, as on the BSDs, nothing is seen.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from contextlib import suppress

@@ -8,7 +8,7 @@ import time
 from collections import deque
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from typing import Annotated, Final, NamedTuple, TypeAlias
+from typing import Annotated, Final, NamedTuple
 
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
@@ -33,8 +33,8 @@ from .messages import Login, NodeAddress, Report, Started, Stopped
 BROKERS_MAX: Final = 128  # at a time; a cluster counts as one
 LOG_LINES_MAX: Final = 50
 
-BrokerId: TypeAlias = Annotated[int, About("the id that start has returned")]
-_Log: TypeAlias = deque[tuple[float, str]]  # lines with their times
+BrokerId = Annotated[int, About("the id that start has returned")]
+type _Log = deque[tuple[float, str]]  # lines with their times
 
 
 class _Running(NamedTuple):

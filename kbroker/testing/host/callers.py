@@ -1,7 +1,5 @@
 """The surroundings of the test that asks for a broker, and what the broker takes from them."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from typing import TYPE_CHECKING

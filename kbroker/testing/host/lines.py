@@ -1,7 +1,5 @@
 """Reads the host's requests as lines of JSON, runs each in a thread, and writes the responses."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

@@ -1,7 +1,5 @@
 """Measures the brokers' CPU for each library, codec and record size, and sums up the ratios."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """The client libraries of docs/switching.md, in the environments of tests/interop."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from functools import partial

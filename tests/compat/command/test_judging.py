@@ -1,7 +1,5 @@
 """How transcripts and pytest's results become checks, and that nobody is blamed wrongly."""
 
-from __future__ import annotations
-
 import pickle
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The reports of `kbroker compat`, its baseline file and its exit status."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

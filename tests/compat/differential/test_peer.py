@@ -1,7 +1,5 @@
 """The outcome that a Peer records for a connection that was reset, or whose response is bad."""
 
-from __future__ import annotations
-
 import select
 import socket
 import struct

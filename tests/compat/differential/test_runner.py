@@ -1,7 +1,5 @@
 """The runner itself: a broker equals itself and its recording, but not another configuration."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ Fault model: a crash of the process keeps what was written, a loss of power take
 tail that was not flushed. The vote, and a snapshot that was finished, are durable at once.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 

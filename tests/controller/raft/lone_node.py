@@ -1,7 +1,5 @@
 """One quorum node whose peers are played by the test."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING
 

@@ -11,8 +11,6 @@
 - An acknowledged record is committed, once.
 """
 
-from __future__ import annotations
-
 import zlib
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -3,8 +3,6 @@
 `python -m tests.controller.raft.mutants [SEEDS]` prints how many seeds each one took.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -7,8 +7,6 @@ to a node that is gone is reset, or silent. For disks see `disk.py`. After every
 of Raft are checked (`model.py`).
 """
 
-from __future__ import annotations
-
 import heapq
 import random
 from typing import TYPE_CHECKING, NamedTuple, cast

@@ -1,7 +1,5 @@
 """Random faults for a simulated quorum. The same seed gives the same run."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING
 

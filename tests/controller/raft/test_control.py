@@ -1,7 +1,5 @@
 """Control records of the metadata log, whose type numbers are stored on disk."""
 
-from __future__ import annotations
-
 from kbroker.controller.raft.control import ControlType
 
 

@@ -1,7 +1,5 @@
 """Elections, by the rules of Raft and of KIP-996."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.controller.raft.control import ControlType

@@ -1,7 +1,5 @@
 """The voter set: its history in log and snapshots, its changes, and leader discovery."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.controller.features import KRAFT_VERSION

@@ -1,7 +1,5 @@
 """Majorities and high watermarks against the definition, and the epoch log against a list."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Raft replication: fetching records, truncation, snapshots and late responses."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.controller.raft.effects import (

@@ -1,7 +1,5 @@
 """Which candidates a voter grants its vote to, in each of its roles."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

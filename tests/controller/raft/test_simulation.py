@@ -1,7 +1,5 @@
 """Raft under random faults: acknowledged records survive, and the quorum recovers afterwards."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

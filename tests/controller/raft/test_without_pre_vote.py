@@ -1,7 +1,5 @@
 """Elections and static voters in a release without pre-votes, such as 3.9."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.node.quorum_config import raft_config

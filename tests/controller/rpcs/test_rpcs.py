@@ -1,7 +1,5 @@
 """Raft requests and responses survive encoding and decoding."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

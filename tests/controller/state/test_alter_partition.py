@@ -1,7 +1,5 @@
 """AlterPartition: the ISR changes that a leader may make."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.common.security.principal import ANONYMOUS

@@ -1,7 +1,5 @@
 """The limit on the records that one request may produce, which is Apache Kafka's."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Periodic leader elections: when they run, for which partitions, and how many at a time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Broker registration, heartbeats, fencing and shutdown, and their effect on partitions."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """UnregisterController: removing a controller's registration."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.controller.features import CONTROLLER_UNREGISTRATION_SINCE, METADATA_VERSION

@@ -1,7 +1,5 @@
 """Manual assignment of replicas to a broker whose log directories are all cordoned."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """CreatePartitions, with the responses that Apache Kafka 4.4.0 gave."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.controller.state.create_partitions import decide_create_partitions

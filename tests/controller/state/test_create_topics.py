@@ -1,7 +1,5 @@
 """CreateTopics, with the responses that Apache Kafka 4.3.0 gave."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.common.releases.release import DEFAULT

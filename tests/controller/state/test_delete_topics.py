@@ -1,7 +1,5 @@
 """DeleteTopics: by name, by id, both, neither, twice."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """AssignReplicasToDirs: the log directory of each replica, and its effect on leaders and ISRs."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

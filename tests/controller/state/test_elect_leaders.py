@@ -1,7 +1,5 @@
 """ElectLeaders, with the responses that Apache Kafka 4.3.0 gave."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.controller.image.parts import NO_LEADER

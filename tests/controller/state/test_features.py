@@ -1,7 +1,5 @@
 """UpdateFeatures: the allowed level changes, Kafka's error messages, and the records written."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Any sequence of requests preserves the metadata invariants, and replay gives the same state."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Placement: as even as Kafka's StripedReplicaPlacer makes it."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Partition reassignments, with the responses and records of Apache Kafka 4.3.0."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

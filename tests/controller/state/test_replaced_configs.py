@@ -1,7 +1,5 @@
 """The legacy AlterConfigs, with the responses that Apache Kafka 4.3.0 gave."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.controller.state.configs import decide_alter_configs

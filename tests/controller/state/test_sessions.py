@@ -1,7 +1,5 @@
 """Broker sessions, which end on missing heartbeats or on lost connections."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.controller.state.brokers import decide_fence_silent_brokers

@@ -1,7 +1,5 @@
 """A node with a listener of each protocol, configured alike for kbroker and Apache Kafka."""
 
-from __future__ import annotations
-
 import itertools
 import subprocess
 import time

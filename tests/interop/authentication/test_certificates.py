@@ -1,7 +1,5 @@
 """Holds kbroker's verdicts on certificates to Java's, in handshakes between the two."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 from itertools import product

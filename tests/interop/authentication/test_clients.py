@@ -1,7 +1,5 @@
 """Each stock client logs in by each mechanism, and is refused with wrong credentials."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import ssl

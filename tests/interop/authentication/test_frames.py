@@ -1,7 +1,5 @@
 """Logins and delegation tokens frame by frame. With `--broker apache`, Kafka passes them too."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """Kafka's tools and keytool's stores, and our commands with the same properties files."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Holds the certificates that kbroker trusts in a store to those that Java trusts."""
 
-from __future__ import annotations
-
 import subprocess
 from base64 import b64decode
 from pathlib import Path

@@ -1,7 +1,5 @@
 """kbroker and Apache Kafka authenticate with each other, and take over each other's users."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 import pytest

@@ -8,8 +8,6 @@ each, and commits afterwards. The program runs until it is ended, or until an er
 expect. `java/Pipeline.java` and `foreign/go/franzchaos` do the same.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

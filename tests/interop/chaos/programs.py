@@ -1,7 +1,5 @@
 """Builds the Java programs of these tests, and tells when a program has read a topic."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Starts a broker or a cluster for each of several seeds, to try them side by side."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING

@@ -8,8 +8,6 @@ itself, and accepts only failed commits and evictions. `java/StartUp.java`,
 `foreign/js/start_up.js` and `foreign/go/startup` do the same.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from contextlib import suppress

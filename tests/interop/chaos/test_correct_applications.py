@@ -1,7 +1,5 @@
 """Correct applications finish under chaos, with each record once and in order."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

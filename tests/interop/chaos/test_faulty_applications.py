@@ -3,8 +3,6 @@
 Each function runs an application for at most `limit_s`, and returns True if it has done harm.
 """
 
-from __future__ import annotations
-
 import time
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """Under chaos, the checker still names wrong commits, and is silent about a correct service."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 

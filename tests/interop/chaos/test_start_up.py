@@ -1,7 +1,5 @@
 """The usual admin and start-up calls of each stock client succeed with strict mode and chaos."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from contextlib import ExitStack

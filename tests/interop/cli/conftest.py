@@ -1,7 +1,5 @@
 """Fixtures that run kbroker's command line as a separate process, as a user does."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """kbroker's commands and Apache Kafka's tools report the same about one broker."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

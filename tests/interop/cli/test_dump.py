@@ -1,7 +1,5 @@
 """`kbroker dump` and Apache Kafka's `dump-log` agree on a stopped broker's files."""
 
-from __future__ import annotations
-
 import json
 import re
 from itertools import batched

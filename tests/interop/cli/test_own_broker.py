@@ -1,7 +1,5 @@
 """Changes that need a broker of their own, made with one command line and seen with the other."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import TYPE_CHECKING, Any

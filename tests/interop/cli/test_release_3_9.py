@@ -1,7 +1,5 @@
 """kbroker's commands and console work with Apache Kafka 3.9.1, or say what it lacks."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.common.releases.release import RELEASES

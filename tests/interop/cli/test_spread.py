@@ -1,7 +1,5 @@
 """`kbroker spread`, killed at random while a producer goes on: each record comes out once."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

@@ -3,8 +3,6 @@
 They see the same, and each ends what the other finds.
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Kafka's own codecs in a long-lived Java process, and our messages in Kafka's JSON form."""
 
-from __future__ import annotations
-
 import base64
 import json
 from dataclasses import dataclass

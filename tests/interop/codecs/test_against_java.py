@@ -6,8 +6,6 @@ By default ten of each, and always the same ones: $KBROKER_CODEC_SAMPLES says ho
 200), and another $KBROKER_CODEC_SEED makes others.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import re

@@ -4,8 +4,6 @@ This covers the table that the unit tests use, and streams that are joined, padd
 damaged at random. KBROKER_CODEC_SEED selects other random streams.
 """
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Values to try on a config key: the limits of its type and validator, and nonsense."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

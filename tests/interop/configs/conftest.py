@@ -1,7 +1,5 @@
 """Kafka's configuration classes, for the tests of this folder."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

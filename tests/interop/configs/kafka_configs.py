@@ -1,7 +1,5 @@
 """Kafka's own configuration classes in a long-lived Java process (java/Configs.java)."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, cast
 

@@ -1,7 +1,5 @@
 """IncrementalAlterConfigs, validate only: each key with each value, to brokers and controllers."""
 
-from __future__ import annotations
-
 import re
 from contextlib import ExitStack
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Properties files and config providers, read by Kafka's classes and by ours."""
 
-from __future__ import annotations
-
 import os
 import random
 from typing import TYPE_CHECKING

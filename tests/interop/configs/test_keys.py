@@ -4,8 +4,6 @@ What else is known of a key is the release's data: `tests/interop/releases` and
 `tests/kbroker/config/test_keys.py` compare it.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """kbroker's startup accepts and refuses the same settings as Kafka's KafkaConfig."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat import apache

@@ -1,7 +1,5 @@
 """Kills a broker under load, and compares its records with what it has acknowledged."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import TYPE_CHECKING

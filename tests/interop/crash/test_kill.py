@@ -5,8 +5,6 @@ producer's records are there once each. A killed process leaves the page cache b
 nothing of fsync: it is what an ack means.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

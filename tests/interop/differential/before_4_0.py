@@ -1,7 +1,5 @@
 """The steps that show how Apache Kafka 3.9 differs from the releases since 4.0, by cause."""
 
-from __future__ import annotations
-
 from kbroker.wire.api_keys import ApiKey
 
 # These scenarios write with several versions of Produce, so that a later Fetch gets more records

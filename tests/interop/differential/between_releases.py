@@ -4,8 +4,6 @@ Each difference has a cause in the data of the two releases: an API's versions, 
 a key, a limit of the decoder, or a behaviour that has a name there.
 """
 
-from __future__ import annotations
-
 import re
 from fnmatch import fnmatchcase
 from functools import cache

@@ -6,8 +6,6 @@ steps of `scenarios/boundaries.py`, and any whose name begins with "boundary". F
 fields, trailing bytes count as a boundary.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.compare import CLOSED

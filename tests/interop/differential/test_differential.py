@@ -1,7 +1,5 @@
 """This checkout's kbroker against Apache Kafka, live and recorded; the recording's accuracy."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from contextlib import contextmanager

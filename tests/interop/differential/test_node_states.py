@@ -3,8 +3,6 @@
 Each function observes one cluster, and both must give the same result.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any

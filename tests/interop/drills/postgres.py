@@ -1,7 +1,5 @@
 """A temporary PostgreSQL server on a free port of the loopback interface."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import secrets

@@ -1,7 +1,5 @@
 """Temporary Redis and HTTP servers on the loopback interface, for the links of services."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import threading

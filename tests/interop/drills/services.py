@@ -3,8 +3,6 @@
 Each reads the topic `orders`, keeps its framework's default timeouts, and runs in any folder.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -4,8 +4,6 @@ A turn is one broker's time on a data directory. Every turn adds to the data of 
 creates some of its own. `Contents` remembers what must be found later.
 """
 
-from __future__ import annotations
-
 import time
 import uuid
 from typing import TYPE_CHECKING

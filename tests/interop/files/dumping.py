@@ -1,7 +1,5 @@
 """Check a broker's files with Apache Kafka's dump-log."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Data directories with segments of formats 0 and 1, made by Kafka's own classes."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

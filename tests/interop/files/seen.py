@@ -1,7 +1,5 @@
 """Everything that a client can see of a broker's data, for comparing two brokers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

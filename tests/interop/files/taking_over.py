@@ -1,7 +1,5 @@
 """Checks that a broker serves all that another one had in the same data directory."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.behaviour.groups import coordinate

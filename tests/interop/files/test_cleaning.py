@@ -1,7 +1,5 @@
 """Apache Kafka and kbroker take turns compacting one topic, each resuming the other's work."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """dump-log finds every file of a stopped broker valid, and holding the records that were sent."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 A broker that does not know the cluster's feature levels refuses the directory, unchanged.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

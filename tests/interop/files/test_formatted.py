@@ -4,8 +4,6 @@ Up to 4.3, `kafka-storage format` puts the bootstrap records in `bootstrap.check
 on in a snapshot. Up to 3.6 it gives a directory no id.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Clusters at the feature levels of older releases: the records written, and upgrades."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Apache Kafka and kbroker take over each other's share groups with records in flight."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.compat.behaviour.groups import coordinate

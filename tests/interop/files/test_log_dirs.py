@@ -2,8 +2,6 @@
 on the same two.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Apache Kafka and kbroker serve the same from old format logs, even damaged ones."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -3,8 +3,6 @@
 These tests choose their releases themselves, so a stock client makes all requests.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

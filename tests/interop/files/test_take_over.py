@@ -3,8 +3,6 @@
 After each change everything that a client can see is what it was, though the one before was killed.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

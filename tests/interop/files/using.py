@@ -1,9 +1,7 @@
 """A client that uses each broker of a data directory in turn, and checks all earlier records."""
 
-from __future__ import annotations
-
 import re
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from kbroker.common.releases.release import NAMES
 from kbroker.compat.apache import chosen
@@ -28,7 +26,7 @@ if TYPE_CHECKING:
 PARTITIONS = 2
 LATER = NAMES[NAMES.index(chosen().name) + 1 :]  # releases newer than the chosen one
 
-Records: TypeAlias = "dict[str, list[Record]]"
+type Records = dict[str, list[Record]]
 
 
 def use(broker: BrokerProcess, what: str, sent: Records) -> None:

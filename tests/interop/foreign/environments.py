@@ -4,8 +4,6 @@ A virtual environment is named by a digest of what is in it and stays in ~/.cach
 A missing Python or Go is an EnvironmentMissing that says which.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

@@ -5,8 +5,6 @@ They come with the source distribution, pinned by its hash. It lacks two files o
 does nothing; both are made here.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -3,8 +3,6 @@
 `go/go.sum` pins it. The tests ask for 500,000 records; here they send RECORDS.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

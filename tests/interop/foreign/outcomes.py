@@ -9,8 +9,6 @@ another outcome; the reason then says why.
     passed   kbroker:failed  test_c  # needs transactions
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Java's producer sizes batches by their compressed bytes, so they can decompress to any size."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.compat.brokers import Kbroker

@@ -3,8 +3,6 @@
 Every record that goes in comes out once.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -10,8 +10,6 @@ Each client is a program with the arguments `BOOTSTRAP COMMAND TOPIC ...`:
 The broker is release 3.9 whatever `--kafka` says.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

@@ -3,8 +3,6 @@
 None of these programs gets an error there.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from dataclasses import dataclass

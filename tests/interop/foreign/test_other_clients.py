@@ -1,7 +1,5 @@
 """Clients in other languages: records in each codec, and a group that resumes at its offsets."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from typing import TYPE_CHECKING

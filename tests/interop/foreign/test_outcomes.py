@@ -1,7 +1,5 @@
 """The comparison of outcomes reports each test whose outcome is not as listed."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -4,8 +4,6 @@ An .outcomes file beside each suite's module lists every test's outcome, with a 
 not pass. `--broker apache` shows that the file is right.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

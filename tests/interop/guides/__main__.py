@@ -3,8 +3,6 @@
 Where a script draws a picture, that is renewed too.
 """
 
-from __future__ import annotations
-
 import sys
 
 from tests.interop.guides.pages import page_of, renewed, run, scripts

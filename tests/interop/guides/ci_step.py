@@ -3,8 +3,6 @@
 Exits with status 1 unless each run with the bug fails, and each run with the fix passes.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -3,8 +3,6 @@
 Each paragraph of the output stands in the page in a block of its own, under `<!-- output -->`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The scripts of the guides count what they claim, and their pages show what they print."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Moves leaders, and so coordinators, between kbroker's nodes and Apache Kafka's."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING
 

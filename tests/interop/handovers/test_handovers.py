@@ -4,8 +4,6 @@
 their order.
 """
 
-from __future__ import annotations
-
 import time
 from itertools import count, product
 from typing import TYPE_CHECKING

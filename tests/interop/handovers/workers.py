@@ -1,7 +1,5 @@
 """The process of Workers.java, and the events that it has printed."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections import Counter

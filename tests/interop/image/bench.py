@@ -1,7 +1,5 @@
 """Measures the image beside Apache Kafka without a container, for `python -m tests.bench image`."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 import time

@@ -4,8 +4,6 @@ Images are kept in ~/.cache/kbroker/image. Each engine has its own containers, n
 and all its processes end with it. All of this needs root.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import fcntl
 import os

@@ -3,8 +3,6 @@
 The tests run from a copy of tests/ that has no source beside it, so they use the install.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Finds the oldest and the newest Python that kbroker supports."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

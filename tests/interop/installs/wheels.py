@@ -1,7 +1,5 @@
 """Checks with a resolver that the wheels exist which the table of docs/platforms.md promises."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tomllib

@@ -1,7 +1,5 @@
 """Fixtures for the tests of all three libraries."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

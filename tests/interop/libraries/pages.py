@@ -1,7 +1,5 @@
 """Runs the commands of the docs to the letter."""
 
-from __future__ import annotations
-
 import faulthandler
 import os
 import re

@@ -1,7 +1,5 @@
 """Runs commands as a developer who has only built files: no Python, no checkout, and no root."""
 
-from __future__ import annotations
-
 import faulthandler
 import os
 import pwd

@@ -1,7 +1,5 @@
 """What the tests of the libraries for Go and Node share."""
 
-from __future__ import annotations
-
 import os
 import runpy
 import shutil

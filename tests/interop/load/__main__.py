@@ -1,7 +1,5 @@
 """Arguments, a broker, and the report."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

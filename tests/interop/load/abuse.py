@@ -5,8 +5,6 @@ stay bounded and be released, and a second crowd must cost no more than the firs
 the good clients depends on the machine, so it is only reported.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Dynamic settings of all brokers."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire.messages.incremental_alter_configs import (

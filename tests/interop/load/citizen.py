@@ -7,8 +7,6 @@ standard input ends a phase, whose figures are printed as a line of JSON; the en
 the client. It ends with an error at once if a record is lost, changed or out of order.
 """
 
-from __future__ import annotations
-
 import json
 import queue
 import sys

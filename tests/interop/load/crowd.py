@@ -7,8 +7,6 @@ runs until standard input ends, and prints as JSON how often each role connected
 was closed by the broker, and how many bytes it got.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import socket

@@ -1,7 +1,5 @@
 """Tables and verdicts for the terminal."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Sample a broker's memory, descriptors, threads and files, and summarize the series."""
 
-from __future__ import annotations
-
 import os
 import threading
 import time

@@ -6,8 +6,6 @@ and deleted; a probe writes single records and reads them back. Each series is f
 its last quarter is no higher than that of its first by more than what the series may vary by.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections import Counter

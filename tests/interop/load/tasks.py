@@ -1,7 +1,5 @@
 """The tool's helpers as processes: a client that behaves, a crowd that does not."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

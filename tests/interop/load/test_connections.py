@@ -1,7 +1,5 @@
 """Connection limits, with real sockets."""
 
-from __future__ import annotations
-
 import socket
 from typing import TYPE_CHECKING
 

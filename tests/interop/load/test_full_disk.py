@@ -6,8 +6,6 @@ every batch valid. A tmpfs is mounted for it, so this needs root. (Apache Kafka 
 only directory fails.)
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ They assert only what does not depend on the machine: well-behaved clients are s
 lost, and memory, descriptors and threads are bounded and released.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

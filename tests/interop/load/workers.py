@@ -10,8 +10,6 @@ offset; the consumers compare. Every line on standard input is answered with wha
 last, as JSON; at the end comes what was done in all. An error ends the process.
 """
 
-from __future__ import annotations
-
 import json
 import queue
 import sys

@@ -4,8 +4,6 @@ The exit status is 1 if a twin was blamed, or a faulty application failed its te
 without faults.
 """
 
-from __future__ import annotations
-
 import argparse
 import shlex
 import sys

@@ -5,8 +5,6 @@ the threads on this bug among the results of one search of GitHub's issues for i
 shows that a bug recurs, but is no rate.
 """
 
-from __future__ import annotations
-
 from .mistake import Mistake
 from .unseen import UNSEEN
 

@@ -1,7 +1,5 @@
 """The options with which kbroker runs an application, as a test or as a service."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

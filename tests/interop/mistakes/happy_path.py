@@ -4,8 +4,6 @@ It runs the command in a temporary folder, and starts a service again if it exit
 would. It knows only Kafka's address, and nothing of kbroker.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """The format of the catalogue's entries. README.md explains how to add one."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

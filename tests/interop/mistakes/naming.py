@@ -4,8 +4,6 @@ Do not read this file before you have written a new application. An application 
 never named.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

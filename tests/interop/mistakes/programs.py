@@ -1,7 +1,5 @@
 """Builds the applications, once for each state of their sources, and gives their commands."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs one variant of an application under kbroker, and judges the outcome."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

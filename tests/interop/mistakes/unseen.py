@@ -5,8 +5,6 @@ not designed. The comment above each entry gives its true cause and its harm, by
 be judged. catalogue.py explains "N of M".
 """
 
-from __future__ import annotations
-
 from .mistake import Mistake
 
 UNSEEN = [

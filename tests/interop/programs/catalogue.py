@@ -1,7 +1,5 @@
 """All programs by name, and the drill of one."""
 
-from __future__ import annotations
-
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
 from tests.interop.drills import services
 from tests.interop.runner import drill

@@ -4,8 +4,6 @@ Those on Connect and Quarkus are set up for at-least-once as their documentation
 others have a typical mistake. A name that ends with `-fixed` has the framework's fix.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

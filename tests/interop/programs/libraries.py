@@ -4,8 +4,6 @@ Each turns the topic `orders` into `invoices`. A name that ends in `-fixed` star
 with `--fixed`, and the head of its source says what that changes.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -12,8 +12,6 @@ must agree byte for byte; the exit status is 1 if they do not.
 Cuts need Linux, and root or user namespaces.
 """
 
-from __future__ import annotations
-
 import argparse
 import signal
 import statistics

@@ -1,7 +1,5 @@
 """Requests to one node of a cluster."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

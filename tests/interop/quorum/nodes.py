@@ -4,8 +4,6 @@ Their nodes may be Apache Kafka's, have a single role, join a dynamic quorum, or
 hosts. kbroker and Apache Kafka get the same kind of configuration file.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A controller joins a quorum of the other kind, leads it, and the other one leaves."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """No acknowledged topic is lost when controllers end or are cut off. `kills.py` says more."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """A quorum of both kinds of nodes: each kind leads it, and brokers register with the other."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -6,8 +6,6 @@
 from the next one in NAMES of `kbroker/common/releases/release.py`, so write the newer one first.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The facts of a release, from its own classes (java/Facts.java) and message definitions."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import tempfile

@@ -3,8 +3,6 @@
 The newest release has whole tables. Each other has its differences from the next release.
 """
 
-from __future__ import annotations
-
 import json
 import textwrap
 from importlib import import_module

@@ -1,7 +1,5 @@
 """The committed facts of each release against the release itself."""
 
-from __future__ import annotations
-
 from importlib import import_module
 
 import pytest

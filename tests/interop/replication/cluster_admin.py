@@ -1,7 +1,5 @@
 """Admin operations on a cluster of which some nodes may be down."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final

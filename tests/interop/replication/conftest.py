@@ -1,7 +1,5 @@
 """A JVM for Apache Kafka's tools, and the Java programs of these tests."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.compat.tool_process import ToolProcess, shared

@@ -3,8 +3,6 @@
 Producers send to partition i % PARTITIONS the value i, so it is known what belongs where.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final, NamedTuple

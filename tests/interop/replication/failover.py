@@ -11,8 +11,6 @@ settings. The row "nobody" is the longest pause in the second before: what the m
 blame for.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import signal

@@ -1,7 +1,5 @@
 """Stock clients at work on one topic: a producer of each, and two groups that commit by hand."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """A cluster of `kbroker cluster start --data`, with the settings that this command chooses."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

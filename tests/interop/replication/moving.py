@@ -1,7 +1,5 @@
 """Moves topics to other nodes with Apache Kafka's tool."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

@@ -13,8 +13,6 @@ no committed offset may have gone back, and the replicas must be the same byte f
 status is 1 if it is not so. COMPAT_SEED=N in the environment repeats the order of the faults.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """A partition changes leader while the markers of librdkafka's transaction are pending."""
 
-from __future__ import annotations
-
 import signal
 
 import pytest

@@ -1,7 +1,5 @@
 """Replicas of one partition on kbroker's nodes and on Apache Kafka's, and moves between them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

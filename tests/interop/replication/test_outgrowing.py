@@ -1,7 +1,5 @@
 """What docs/outgrowing.md says: a cluster of kbroker becomes one of Apache Kafka under load."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import time

@@ -1,7 +1,5 @@
 """Nothing that was acknowledged is lost when nodes fail. `storm.py` says what is done."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Apache Kafka's tools read and move a cluster of three nodes as one of their own."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

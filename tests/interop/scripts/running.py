@@ -1,7 +1,5 @@
 """Runs our scripts: in this process, which is cheap, or installed as in the image."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 Each scenario gets a new broker, except for those in WITHOUT_BROKER.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -3,8 +3,6 @@
 To record anew: KBROKER_RECORD=1 pytest tests/interop/scripts/test_like_kafka.py -m full
 """
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

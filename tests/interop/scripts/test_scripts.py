@@ -1,7 +1,5 @@
 """Tests what a comparison with Kafka 4.4's tools cannot: the install, waiting, logins, and 3.x."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

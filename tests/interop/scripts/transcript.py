@@ -1,7 +1,5 @@
 """Writes down the standard output and exit status of commands, without what varies between runs."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """Runs instances of the Kafka Streams application in java/Counting.java."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -4,8 +4,6 @@ A connector reads a file that grows, and each line is in the topic once: records
 the file, are in one transaction (KIP-618).
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import threading

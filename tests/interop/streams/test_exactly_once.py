@@ -5,8 +5,6 @@ partitions, offsets in them, compacted changelogs, and producers that fence the 
 them.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from functools import partial

@@ -1,7 +1,5 @@
 """Four correct systems, and the bug that can be planted in each of their services."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """`kbroker serve` under Wine, for the clients and helpers of the other tests."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 

@@ -3,8 +3,6 @@
 Only this module needs the network. Wine itself runs where there is nothing but loopback.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import shutil

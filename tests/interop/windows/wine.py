@@ -1,7 +1,5 @@
 """A Windows of its own for the tests: a Wine prefix with Python. It needs root."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

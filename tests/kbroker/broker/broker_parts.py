@@ -1,7 +1,5 @@
 """Build a broker's real parts on a simulated disk and network, without starting a broker."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Small requests to a running broker: produce one record, read all records, get metadata."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for

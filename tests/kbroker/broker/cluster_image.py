@@ -1,7 +1,5 @@
 """A metadata image made of records, as a controller writes them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.controller.image.metadata_image import MetadataImage

@@ -1,7 +1,5 @@
 """A running broker in virtual time with one empty topic, for observing the effect of configs."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

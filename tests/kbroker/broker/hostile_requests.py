@@ -3,8 +3,6 @@
 They name enough existing topics, groups and members to get past the first checks.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING, Final, cast
 

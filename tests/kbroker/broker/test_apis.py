@@ -1,7 +1,5 @@
 """The API table: a whole request is refused with one error code, whatever the API and version."""
 
-from __future__ import annotations
-
 from inspect import iscoroutinefunction
 from pkgutil import iter_modules
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """kbroker.max.decompressed.batch.bytes applies wherever the broker reads compressed records."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.compat.kit import request_for

@@ -3,8 +3,6 @@
 Each is observed unset, and set for the topic, the cluster and the broker.
 """
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -5,8 +5,6 @@ The other configs have no effect, and a broker that is started with one says so.
 Those that can change while the broker runs are in test_dynamic_effect.py.
 """
 
-from __future__ import annotations
-
 import pytest
 import trio
 

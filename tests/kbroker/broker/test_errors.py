@@ -1,7 +1,5 @@
 """How exceptions become error responses, and which of them are logged."""
 
-from __future__ import annotations
-
 import logging
 
 import pytest

@@ -3,8 +3,6 @@
 `kbroker serve` freezes its startup objects, so a reference cycle among them would leak.
 """
 
-from __future__ import annotations
-
 import gc
 from collections import Counter
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ Like Kafka, the broker reads nothing after a waiting request. So it notices the 
 it responds, or when the connection has been idle for too long.
 """
 
-from __future__ import annotations
-
 import gc
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Loading groups at startup: small partitions before clients connect, large ones meanwhile."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING
 

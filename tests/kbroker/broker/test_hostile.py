@@ -4,8 +4,6 @@ Each gets a decodable response with a fitting error code, or its connection is c
 goes on serving other clients.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import random

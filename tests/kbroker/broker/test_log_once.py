@@ -1,7 +1,5 @@
 """A lasting problem is logged when it begins, and not by every request that meets it."""
 
-from __future__ import annotations
-
 import errno
 import logging
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Message formats 0 and 1, and gzip with trailing padding, as users of a broker see them."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Any
 

@@ -3,8 +3,6 @@
 Cases that can be set up on the real disk use it. OS errors come from the simulated disk.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

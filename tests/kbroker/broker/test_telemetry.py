@@ -1,7 +1,5 @@
 """Client telemetry (KIP-714): subscriptions, push intervals and refused pushes."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING
 

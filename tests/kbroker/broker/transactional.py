@@ -1,7 +1,5 @@
 """A transactional producer that sends single requests to one broker and returns each result."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for

@@ -1,7 +1,5 @@
 """Fixtures that start a broker and run commands in this process."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -5,8 +5,6 @@ one, which has imported the commands, and skip interpreter teardown, so hundreds
 Each one repeats the interpreter's handling of the streams at startup and exit.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import os

@@ -1,7 +1,5 @@
 """Uses the commands and the console with a broker of release 3.9, kbroker or Apache Kafka."""
 
-from __future__ import annotations
-
 import shlex
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Commands for administrators, against a broker in another thread."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -1,7 +1,5 @@
 """Parsing of command-line arguments, and the error message for each invalid one."""
 
-from __future__ import annotations
-
 import argparse
 
 import pytest

@@ -1,7 +1,5 @@
 """`kbroker cluster start` and `kbroker run --nodes` as processes, as a person would run them."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """`kbroker cluster status` and `topics` on a simulated cluster with a node missing."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from typing import TYPE_CHECKING, Any

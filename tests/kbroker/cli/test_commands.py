@@ -1,7 +1,5 @@
 """`kbroker produce` and `consume` against a running broker, and their errors."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`kbroker dump` on the intact and damaged files of a stopped broker."""
 
-from __future__ import annotations
-
 import json
 import os
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """`kbroker format`: the initial contents of a new cluster's directories."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """An older release refuses data that it cannot read, and changes no file."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -1,7 +1,5 @@
 """Commands, the console and the test operations, with brokers that respond as 3.9."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker import testing

@@ -1,7 +1,5 @@
 """`kbroker consume` while leaders and partitions come and go, on simulated nodes."""
 
-from __future__ import annotations
-
 import argparse
 from typing import TYPE_CHECKING, Any
 

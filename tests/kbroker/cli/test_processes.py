@@ -1,7 +1,5 @@
 """`kbroker serve` and `kbroker run` as processes: ready line, signals, statuses, clean-up."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

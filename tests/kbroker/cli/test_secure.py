@@ -1,7 +1,5 @@
 """`--secure`, `--command-config`, `kbroker users` and `format --add-scram`."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

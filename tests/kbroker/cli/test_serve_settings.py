@@ -1,7 +1,5 @@
 """The sources of the settings of `kbroker serve`, and its messages about them."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """`kbroker spread`, against a broker in another thread."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -4,8 +4,6 @@ Each command runs once with working streams, and then with each stream in each s
 output and exit status are derived from the first run.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """Output on a pseudo-terminal: colours, wrapped tables, live tables and progress."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

@@ -1,7 +1,5 @@
 """`kbroker transactions`, against a broker in another thread."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

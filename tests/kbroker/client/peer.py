@@ -1,7 +1,5 @@
 """A fake broker with scripted responses, for the other end of a client's connection."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

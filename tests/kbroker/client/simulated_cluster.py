@@ -1,7 +1,5 @@
 """The client against a whole broker, on a network and a disk in memory."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """A chunk of records gives what its lines and objects give one by one."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Client retries: which errors are retried, how often, and the final error message."""
 
-from __future__ import annotations
-
 import errno
 from typing import TYPE_CHECKING
 

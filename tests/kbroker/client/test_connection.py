@@ -1,7 +1,5 @@
 """Version negotiation and error messages of a client connection."""
 
-from __future__ import annotations
-
 import errno
 from typing import TYPE_CHECKING
 

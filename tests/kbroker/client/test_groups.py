@@ -1,7 +1,5 @@
 """The client's group consumer, its commits, and group descriptions."""
 
-from __future__ import annotations
-
 import random
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Records as lines of JSON, as arrays and as indented objects."""
 
-from __future__ import annotations
-
 import json
 from decimal import Decimal
 

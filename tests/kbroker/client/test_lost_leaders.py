@@ -1,7 +1,5 @@
 """The client on simulated nodes while some partitions have no leader."""
 
-from __future__ import annotations
-
 import sys
 from functools import partial
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Offset resets: computing the new offset, and planning a reset against a broker."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

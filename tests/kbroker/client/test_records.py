@@ -1,7 +1,5 @@
 """Writing and reading through the client."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Spreading a backlog over more partitions loses and duplicates no record."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from contextlib import asynccontextmanager

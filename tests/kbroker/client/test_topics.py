@@ -1,7 +1,5 @@
 """Topics through the client."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """The expected values are what a JVM printed."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.common.java_order import hash_map_order, string_hash

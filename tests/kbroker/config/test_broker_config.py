@@ -1,7 +1,5 @@
 """BrokerConfig: values, errors, unknown and unused keys, and dynamic updates."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.config import BrokerConfig, ConfigError

@@ -1,7 +1,5 @@
 """Config sources and synonyms, as Apache Kafka 4.3.0 reports them."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.config import BrokerConfig, DynamicConfigs

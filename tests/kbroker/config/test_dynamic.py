@@ -1,7 +1,5 @@
 """DynamicConfigs follows the metadata image without work per request."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.config import BrokerConfig, DynamicConfigs

@@ -1,7 +1,5 @@
 """Every key is Kafka's: names, types, defaults and update modes, release by release."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Suggestions for an unknown config key: the intended key, or none."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.config.broker_values import BROKER_KEYS

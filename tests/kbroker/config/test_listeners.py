@@ -1,7 +1,5 @@
 """Parsing and validation of listeners."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.config import BrokerConfig, ConfigError

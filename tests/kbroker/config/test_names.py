@@ -1,7 +1,5 @@
 """Unknown keys (typos, removed keys, plugin keys) and the config files of other releases."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

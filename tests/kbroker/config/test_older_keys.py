@@ -1,7 +1,5 @@
 """The keys of release 3.9, and what a later release does with their stored values."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.config import BrokerConfig, ConfigError, ConfigSchema, DynamicConfigs

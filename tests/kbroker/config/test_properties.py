@@ -1,7 +1,5 @@
 """The format of java.util.Properties."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

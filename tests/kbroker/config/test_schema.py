@@ -1,7 +1,5 @@
 """Config validation at the controller, with the errors of Apache Kafka 4.3.0."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.config import BrokerConfig, ConfigProblem, ConfigSchema

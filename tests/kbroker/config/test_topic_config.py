@@ -1,7 +1,5 @@
 """TopicConfig: overrides over broker keys over defaults."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.config import BrokerConfig, TopicConfig, log_config

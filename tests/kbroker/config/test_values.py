@@ -1,7 +1,5 @@
 """Parsing and printing of config values by Java's rules, and the error messages."""
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """The settings that the nodes of a local cluster get."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.common.releases.release import NAMES

@@ -1,7 +1,5 @@
 """Calls that run at the same time, and the flush of a drive's cache that they share on macOS."""
 
-from __future__ import annotations
-
 import errno
 import os
 import threading

@@ -1,7 +1,5 @@
 """Fixtures for the tests of `broker()` and `cluster()`."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING
 

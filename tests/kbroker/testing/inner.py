@@ -1,7 +1,5 @@
 """Runs pytest with the plugin in a child process, and finds the processes that it starts."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

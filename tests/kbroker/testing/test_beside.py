@@ -3,8 +3,6 @@
 Each case uses the real library, in its own pytest session.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`broker()`: a broker for a test, in a child process or in a thread."""
 
-from __future__ import annotations
-
 import contextlib
 import enum
 import logging

@@ -1,7 +1,5 @@
 """`cluster()`: the nodes of a cluster for a test, in child processes or in threads."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -1,7 +1,5 @@
 """The test operations and commands with a broker that responds as 3.9."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.testing import broker

@@ -1,7 +1,5 @@
 """The fixture `kafka`, in sessions of pytest."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

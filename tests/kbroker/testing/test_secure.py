@@ -1,7 +1,5 @@
 """`secure=True`, with the settings that it returns for stock clients."""
 
-from __future__ import annotations
-
 import os
 from functools import partial
 

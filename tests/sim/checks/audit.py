@@ -5,8 +5,6 @@ topic (`Model.count`), and each kind of simulation lists those that its seeds mu
 limits are counted in the same way.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

@@ -4,8 +4,6 @@ Brokers log in to each other on a listener of their own. Clients and the control
 anonymous, and that user is a super user: a broker must register before any ACL can exist.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import contextmanager
 from typing import TYPE_CHECKING

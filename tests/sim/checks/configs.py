@@ -5,8 +5,6 @@ from the moment at which a controller decides on its request. Once a later reque
 it counts only for the nodes that have yet to apply that one.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ A request without a response may be decided much later, or never. So the model n
 how long it may still undo a later change.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 

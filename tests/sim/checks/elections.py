@@ -10,8 +10,6 @@
 - Damage to one partition costs no other partition an eligible replica.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from .losses import LASTING, Cause, Limit, serves, span

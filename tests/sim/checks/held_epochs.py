@@ -5,8 +5,6 @@ those epochs (KIP-101). The first record of an epoch counts as held even if the 
 only its emptied batch.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

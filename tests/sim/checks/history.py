@@ -15,8 +15,6 @@
 each has destroyed (`losses.py`). A contradiction raises `Violation`.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 

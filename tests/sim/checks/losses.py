@@ -5,8 +5,6 @@
   before a later segment, and the replica warns of that, unless the log is compacted.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import TYPE_CHECKING
 

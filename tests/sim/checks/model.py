@@ -8,8 +8,6 @@ It is asked after every answer that a client gets:
 - A topic that was created is there until it is deleted, and one that was deleted is gone.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

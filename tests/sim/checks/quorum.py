@@ -7,8 +7,6 @@
 A contradiction raises `Violation`. Checking takes no virtual time and changes nothing.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

@@ -1,7 +1,5 @@
 """The records that a read_committed consumer must get, and those that it does get (KIP-98)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

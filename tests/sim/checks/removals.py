@@ -4,8 +4,6 @@ Each has a line in the table at the end of a run. The place is told from the cal
 that is missing here gets a line too, with the names of its functions.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

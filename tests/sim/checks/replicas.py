@@ -6,8 +6,6 @@ the faults end, every replica is in sync, and all have the same records, open tr
 stable offset.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import re

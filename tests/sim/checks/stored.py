@@ -1,7 +1,5 @@
 """Read the records of a replica from its simulated disk, without the broker's help."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from struct import Struct
 from typing import TYPE_CHECKING, NamedTuple

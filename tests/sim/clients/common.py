@@ -3,8 +3,6 @@
 Each retries through all faults until it is told to finish, and then completes its pending work.
 """
 
-from __future__ import annotations
-
 from contextlib import aclosing, asynccontextmanager, suppress
 from itertools import count, permutations
 from math import inf

@@ -3,8 +3,6 @@
 A start takes a fraction of a second, so changes at random times almost never meet one.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

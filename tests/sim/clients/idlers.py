@@ -1,7 +1,5 @@
 """Clients that come once and never return, so that what they leave behind expires."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import count
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Clients that go on after any loss, because they check responses against a partition's history."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import count
 from typing import TYPE_CHECKING

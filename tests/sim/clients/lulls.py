@@ -3,8 +3,6 @@
 Requests take most of a run's time, and those near the start or end of a fault find most bugs.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from typing import TYPE_CHECKING
 

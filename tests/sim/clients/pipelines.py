@@ -4,8 +4,6 @@ Their batches have no producer id, so a broker that syncs by default lets them o
 nothing, and therefore no record may be stored twice.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from itertools import count
 from typing import TYPE_CHECKING

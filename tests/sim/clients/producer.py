@@ -13,8 +13,6 @@ refused retry, and if a broker that serves one request at a time could have stor
 has lost responses, or (for an expiry) the next batch was never sent on the same connection.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The client's side of a share session for some partitions of one topic."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.wire.errors import ErrorCode, RequestError

@@ -1,7 +1,5 @@
 """A simulated client that keeps a table in a compacted topic, and checks each key's last value."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

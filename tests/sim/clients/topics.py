@@ -1,7 +1,5 @@
 """Clients that change topics: they create and delete them, and move their replicas."""
 
-from __future__ import annotations
-
 from itertools import count
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ restarts with the same transactional id, which aborts its open transaction. Some
 its transaction has timed out, and then tries to continue.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from enum import Enum
 from typing import TYPE_CHECKING

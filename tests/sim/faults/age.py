@@ -1,7 +1,5 @@
 """What makes a simulated cluster old within seconds: its settings, counters and clocks."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from random import Random
 from typing import TYPE_CHECKING

@@ -5,8 +5,6 @@ fault waits for its moment. It then stalls the leader's peers, elects one of the
 pending partitions, and lets that one return before the others. It may add an ordinary fault.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager, suppress
 from random import Random
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Damage to the files of a stopped node, and what an operator does if the node refuses them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from tests.kbroker.broker.node import side_files

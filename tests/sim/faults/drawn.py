@@ -1,7 +1,5 @@
 """The faults of a randomized simulation, drawn from a seed. Each fault ends after a while."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from random import Random

@@ -4,8 +4,6 @@ Each has a random stream of its own. So a simulation without features is the sam
 added here, and a seed that once found a bug keeps its scenario.
 """
 
-from __future__ import annotations
-
 from random import Random
 
 COMPACTED_TRANSACTIONS = "transactions on compacted topics"

@@ -13,8 +13,6 @@ The operator makes one mistake at a time, but each may meet any other fault. No 
 metadata for good, which only `quorum_storm` can allow for.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from math import inf
 from random import Random

@@ -3,8 +3,6 @@
 The topic's name may change its case, which matters on a file system that ignores case.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

@@ -1,7 +1,5 @@
 """A whole broker on a simulated disk and network, and a plain client that speaks the wire to it."""
 
-from __future__ import annotations
-
 import random
 import struct
 from contextlib import asynccontextmanager

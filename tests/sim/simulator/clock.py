@@ -1,7 +1,5 @@
 """Virtual time, which does not depend on how fast the machine is."""
 
-from __future__ import annotations
-
 import math
 import sys
 import threading

@@ -13,8 +13,6 @@ The story is a process of the world too, on the host `client`. `trio.sleep` in i
 on.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import asynccontextmanager, contextmanager, nullcontext
 from functools import partial

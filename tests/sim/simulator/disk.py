@@ -17,8 +17,6 @@ the middle of a call (`PowerLoss`). Handles from before a power loss are dead.
 With KBROKER_TEST_DISK=windows, `SimDisk` has Windows' rules, below the layer that copes with them.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import threading

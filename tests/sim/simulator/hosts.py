@@ -7,8 +7,6 @@ process that ends leaves its peers an end of stream, or a reset where it had not
 host that loses power says nothing: its peers learn of it when they next send and it is on again.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections import deque

@@ -5,8 +5,6 @@ The event loop and other jobs run meanwhile. A step is never interrupted. A lock
 holds blocks others until the job releases it, as with real threads.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ and `tests/turns.py` fails a test of another kind. The Raft vote is not among th
 stores it in a thread, and holds back its messages meanwhile.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -3,8 +3,6 @@ may be cut at any time; a receiver that does not read stops its sender at `WINDO
 of its own: virtual time does not pass.
 """
 
-from __future__ import annotations
-
 import errno
 from typing import TYPE_CHECKING
 

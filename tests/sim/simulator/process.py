@@ -7,8 +7,6 @@ does nothing more. The order of its tasks comes from the seed.
 This is `trio.run` taken apart: it uses what Trio keeps to itself.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 import sys

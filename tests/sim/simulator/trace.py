@@ -1,7 +1,5 @@
 """The trace of a simulation: a running hash of its events, and optionally their text."""
 
-from __future__ import annotations
-
 from hashlib import blake2b
 from typing import TYPE_CHECKING
 

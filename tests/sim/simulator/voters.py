@@ -1,7 +1,5 @@
 """The voters of a dynamic quorum (KIP-853), as the disks of simulated nodes are formatted."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.metadata_log.format import InitialVoters

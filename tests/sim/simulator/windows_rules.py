@@ -6,8 +6,6 @@ and then holds a file just when it is needed, and then it cannot be opened or tr
 The locks of a process that has ended are released late.
 """
 
-from __future__ import annotations
-
 import errno
 from collections import Counter
 from copy import copy

@@ -3,8 +3,6 @@
 What runs in a world is deterministic: the same seed gives the same trace, in another process too.
 """
 
-from __future__ import annotations
-
 import heapq
 import math
 from random import Random

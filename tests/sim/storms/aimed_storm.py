@@ -4,8 +4,6 @@ Most partitions begin on one leader with different followers. So one request oft
 partitions, of which some change leader while the others stall.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from random import Random
 from typing import TYPE_CHECKING

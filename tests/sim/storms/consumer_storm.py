@@ -7,8 +7,6 @@ A member that the coordinator has removed may not know it yet. So two members ma
 own a partition, but the earlier owner must never get another commit accepted.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import count
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """The clients that a seed's features add to any simulation with records or groups."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

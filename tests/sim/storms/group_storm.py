@@ -5,8 +5,6 @@ the faults are over, one node falls silent. The groups must work again soon afte
 which is well before a request to it times out.
 """
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol

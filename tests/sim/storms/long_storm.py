@@ -6,8 +6,6 @@ truncating, or in the ELR. As in `aimed_storm`, a fourth node is the only voter,
 go on while the others are down.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from random import Random

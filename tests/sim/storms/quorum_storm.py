@@ -5,8 +5,6 @@ Clients create and delete topics, ask for producer ids and change who votes. Not
 but the metadata, so a run takes little time.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property, partial
 from random import Random

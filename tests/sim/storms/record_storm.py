@@ -5,8 +5,6 @@ and it has idle partitions and connections, which a crowd never leaves (Groce et
 Testing", 2012).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from random import Random
 from typing import TYPE_CHECKING

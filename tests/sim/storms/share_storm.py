@@ -8,8 +8,6 @@ A leader that does not yet know that it was replaced can deliver what its succes
 in Apache Kafka. Fetches that are sent while there is such a leader are not checked.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

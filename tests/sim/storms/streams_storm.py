@@ -4,8 +4,6 @@ Each task reads one partition, so "no partition has two owners" means that no ta
 The group has tasks only once the broker has created its changelog topic, despite the faults.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

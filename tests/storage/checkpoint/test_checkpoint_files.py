@@ -1,7 +1,5 @@
 """The small text files: as Kafka writes them, absent, empty, corrupt."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Leader epochs: where they start and end, truncation, the checkpoint file."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -4,8 +4,6 @@ A seed writes records with keys, tombstones and transactions, cleans the log aga
 may have the power go out at any call of the disk. KBROKER_CLEANING_SEEDS sets how many seeds.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from contextlib import closing, suppress

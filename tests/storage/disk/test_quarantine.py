@@ -1,7 +1,5 @@
 """Recovery saves the data that it removes in side files, and leaves unknown formats unchanged."""
 
-from __future__ import annotations
-
 import errno
 import logging
 from contextlib import suppress

@@ -6,8 +6,6 @@ on from there. As with Apache Kafka, what was not flushed may be missing in the 
 segments. KBROKER_CRASH_SEEDS sets how many seeds; KBROKER_CRASH_FIRST_SEED where they start.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The disk calls of creating and recovering a log, which requests and starts wait for."""
 
-from __future__ import annotations
-
 import errno
 import struct
 from collections import Counter

@@ -1,7 +1,5 @@
 """The origins of an append, and what each may write."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.storage.append_origin import Origin

@@ -1,7 +1,5 @@
 """A stop that syncs the file system is as durable as one that syncs every file."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from itertools import count

@@ -1,7 +1,5 @@
 """Logs with batches of formats 0 and 1 are recovered, read, searched and truncated as usual."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

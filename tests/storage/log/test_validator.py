@@ -3,8 +3,6 @@
 The tables were compared with Apache Kafka 4.3.0's ProduceRequest.validateRecords and LogValidator.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

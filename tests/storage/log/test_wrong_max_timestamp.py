@@ -1,7 +1,5 @@
 """Batches whose header has the last timestamp in place of the largest, as kafka-go writes them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The entries that are allowed in a new log directory, and in one that is in use."""
 
-from __future__ import annotations
-
 import re
 from random import Random
 

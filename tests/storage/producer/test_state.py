@@ -1,7 +1,5 @@
 """Producers: sequences, epochs, duplicates, expiry, transactions, snapshots, replay."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """The first batch of a transaction is appended only if the coordinator knows of it (KIP-890)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

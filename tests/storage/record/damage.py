@@ -1,7 +1,5 @@
 """Ways to damage the records of a batch."""
 
-from __future__ import annotations
-
 import struct
 from typing import TYPE_CHECKING
 

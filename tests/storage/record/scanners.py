@@ -1,7 +1,5 @@
 """Compares a record scanner with the plain decoder, on valid records and on malformed ones."""
 
-from __future__ import annotations
-
 import zlib
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Reading record batches: headers, CRCs, walking batches and records, setting fields in place."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

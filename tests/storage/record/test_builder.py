@@ -1,7 +1,5 @@
 """Making record batches: byte for byte as Kafka, every codec, sizes known before."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Codecs: round trips, foreign framings, concatenations, damage, bombs."""
 
-from __future__ import annotations
-
 import gzip
 import sys
 from contextlib import contextmanager, nullcontext, suppress

@@ -3,8 +3,6 @@
 Those that are accepted can be searched and recovered.
 """
 
-from __future__ import annotations
-
 import struct
 from contextlib import suppress
 from functools import partial

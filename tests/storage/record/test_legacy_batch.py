@@ -1,7 +1,5 @@
 """Message formats 0 and 1: batches from Apache Kafka, from an independent builder, and garbage."""
 
-from __future__ import annotations
-
 import struct
 import zlib
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Keys are assigned to the same partitions as by the Java client."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.storage.record import scanner as uncompiled

@@ -1,7 +1,5 @@
 """Decompression stops before a record that is too large."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """The compiled scanner, its source, the fallback and the plain decoder agree on any bytes."""
 
-from __future__ import annotations
-
 import os
 import runpy
 import sys

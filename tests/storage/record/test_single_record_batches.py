@@ -1,7 +1,5 @@
 """The fast reader for single-record batches agrees with the full parser, or stops."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """An interrupted rebuild of a segment's indexes leaves none that is partial and trusted."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Searches in segments with large batches, which try the next index entry first."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 

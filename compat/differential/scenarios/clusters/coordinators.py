@@ -1,7 +1,5 @@
 """Groups and transactions whose coordinator is another broker."""
 
-from __future__ import annotations
-
 from itertools import count
 from typing import TYPE_CHECKING
 

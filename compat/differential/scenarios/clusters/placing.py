@@ -1,7 +1,5 @@
 """Replica placement, leaders, and changes to both."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.placed_topics import FOLLOWS, HAS_NONE, LEADS, await_placed, place

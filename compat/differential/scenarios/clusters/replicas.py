@@ -1,7 +1,5 @@
 """Records and offsets of partitions that the broker leads, follows or has no replica of."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.placed_topics import FOLLOWS, HAS_NONE, LEADS, at, place

@@ -1,7 +1,5 @@
 """The quorum of three as a follower describes it, and requests about other brokers."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.config_requests import BROKER, SET, alter, describe

@@ -1,7 +1,5 @@
 """The three ACL APIs, and how ACLs combine."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from itertools import product
 from typing import TYPE_CHECKING, Any

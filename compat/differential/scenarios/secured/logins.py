@@ -1,7 +1,5 @@
 """Every API in each state of a SASL login, at a broker and at a controller."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import TYPE_CHECKING
 

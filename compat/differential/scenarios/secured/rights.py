@@ -5,8 +5,6 @@ generated request, and its response is compared only if it is a refusal. At the 
 looks at what has changed.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Throttle times. The quotas are so small that the times are compared to the nearest 1,000 s."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """A zero and an unknown topic id in every API that takes ids, from a user with no topic rights."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 

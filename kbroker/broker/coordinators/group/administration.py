@@ -1,7 +1,5 @@
 """Describes, lists and deletes groups: the requests that span several partitions."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 

@@ -1,7 +1,5 @@
 """Chooses between the group coordinator and the one that Kafka 4.0 removed."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .coordinator import GroupCoordinator

@@ -5,8 +5,6 @@ Decisions here change nothing. Offsets change in `replay_stored` and `replay_rem
 transaction count from its marker on, in `end_transaction`.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.runtime.replaced import LATEST, Replaced

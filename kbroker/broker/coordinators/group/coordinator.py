@@ -6,8 +6,6 @@ coroutine if the answer has to wait for other members or for the high watermark.
 responses.
 """
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 from types import CoroutineType

@@ -1,7 +1,5 @@
 """The events of the group coordinator's deadlines."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -3,8 +3,6 @@
 The rules of a type are created, and their package is imported, at their first use.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 

@@ -5,8 +5,6 @@ Records are written in the versions that Kafka 4.3 writes (GroupCoordinatorRecor
 in every older one too.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final, cast

@@ -1,7 +1,5 @@
 """Builds the responses that fail a whole group request with one error."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.wire.messages.delete_groups import DeletableGroupResult

@@ -2,8 +2,6 @@
 and while a write is not committed. `old_shard.py` has the differences of the groups themselves.
 """
 
-from __future__ import annotations
-
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 

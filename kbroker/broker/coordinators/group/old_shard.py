@@ -4,8 +4,6 @@ It knows only classic groups, keeps a new group in memory until it has something
 removes an empty group as soon as a deletion leaves it without offsets.
 """
 
-from __future__ import annotations
-
 from itertools import chain
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final

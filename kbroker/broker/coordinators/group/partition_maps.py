@@ -1,7 +1,5 @@
 """Merges the repeated entries of a request that older releases read into a map by partition."""
 
-from __future__ import annotations
-
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 

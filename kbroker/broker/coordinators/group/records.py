@@ -1,7 +1,5 @@
 """The records of groups and offsets in __consumer_offsets, as values. `encoding` has the bytes."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.wire.message import ZERO_UUID

@@ -12,8 +12,6 @@ unreadable, an earlier one still applies. `UnreadableValue` reports that, and th
 with `keeps_latest` off.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING
 

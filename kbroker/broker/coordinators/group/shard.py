@@ -1,7 +1,5 @@
 """The groups of one partition of __consumer_offsets (Kafka's GroupCoordinatorShard)."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Any
 

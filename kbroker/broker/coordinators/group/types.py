@@ -3,8 +3,6 @@
 The package of a type is imported when a request or a record first needs it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 from importlib import import_module

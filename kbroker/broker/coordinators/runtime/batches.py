@@ -1,7 +1,5 @@
 """Encodes the records of one decision as a record batch."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.storage.record.batch import (

@@ -1,7 +1,5 @@
 """The base class of coordinators, which keep their state in an internal topic."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Any
 

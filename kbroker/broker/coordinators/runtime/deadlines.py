@@ -5,8 +5,6 @@ keeps the old time, and is reinserted at the new one when it comes up. Times are
 monotonic clock.
 """
 
-from __future__ import annotations
-
 import heapq
 from typing import TYPE_CHECKING, Final, Protocol
 

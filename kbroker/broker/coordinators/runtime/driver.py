@@ -5,8 +5,6 @@ records as one batch, has the shard apply them, and responds to parked requests.
 for the high watermark gets its own task.
 """
 
-from __future__ import annotations
-
 import math
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final

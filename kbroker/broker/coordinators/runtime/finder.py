@@ -1,7 +1,5 @@
 """Which partition of an internal topic holds a key's state, and which broker coordinates it."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """How the topics that coordinators keep their state in are created on first use."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.config.checks.roles import meets_others

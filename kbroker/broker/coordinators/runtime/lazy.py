@@ -3,8 +3,6 @@
 The first use is a request, or a replica of the coordinator's topic on this broker.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import trio

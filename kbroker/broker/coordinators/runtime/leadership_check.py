@@ -11,8 +11,6 @@ transactional producer waits for one, since it needs a write to the same partiti
 consumer does not need that, so its OffsetFetch waits only at a broker that may have been fenced.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.wire.errors import ErrorCode, RequestError

@@ -5,8 +5,6 @@ A thread reads what is not in the page cache, and decompresses large batches. Al
 on the event loop in short turns, so that no request waits for longer than one of them.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio

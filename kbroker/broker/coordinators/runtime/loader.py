@@ -3,8 +3,6 @@
 Partitions that clients have asked for come first, then the smallest.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, Any, Final
 

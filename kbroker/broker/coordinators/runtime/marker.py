@@ -1,7 +1,5 @@
 """The marker that ends a transaction in each of its partitions."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage.record.builder import build_marker

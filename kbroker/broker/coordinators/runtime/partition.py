@@ -1,7 +1,5 @@
 """One partition of an internal topic that this broker coordinates."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Protocol
 
 import trio

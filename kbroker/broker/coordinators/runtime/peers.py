@@ -1,7 +1,5 @@
 """The coordinators' interface to other brokers. See `node/channels/broker_channel.py`."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Protocol
 

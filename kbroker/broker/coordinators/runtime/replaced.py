@@ -4,8 +4,6 @@ Readers see the old values until the records are committed. Too few replicas may
 hours, and the next coordinator may not have the records.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import TYPE_CHECKING, Final
 

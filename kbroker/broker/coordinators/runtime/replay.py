@@ -1,7 +1,5 @@
 """How the records of a log get into a shard while its partition is loaded."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, Protocol
 
 if TYPE_CHECKING:

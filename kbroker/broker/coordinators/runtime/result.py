@@ -1,7 +1,5 @@
 """The inputs and outputs of a coordinator's decisions."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 

@@ -4,8 +4,6 @@ A coordinator supplies its internal topic and a state machine for each partition
 CoordinatorShard).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 

@@ -1,7 +1,5 @@
 """The five APIs of the share coordinator, whose requests and responses have the same shape."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.wire.messages import delete_share_group_state as delete

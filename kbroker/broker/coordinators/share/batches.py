@@ -1,7 +1,5 @@
 """State batches: ranges of offsets that have the same delivery state and delivery count."""
 
-from __future__ import annotations
-
 import heapq
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Serves the state of share partitions, and prunes __share_group_state, which is not compacted."""
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """The records of __share_group_state: snapshots, and updates that apply on top of them."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from kbroker.wire import codec

@@ -1,7 +1,5 @@
 """Replays a partition of __share_group_state into its shard."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ initialization sets the state epoch, which fences leaders that read the state be
 Decisions raise RequestError to refuse.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 

@@ -10,8 +10,6 @@ success for a producer that keeps its epoch. Responses that follow a write, an e
 stored one, descriptions, and partitions with one replica need none.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 

@@ -7,8 +7,6 @@ entries that have queued up meanwhile. Entries move on as soon as their coordina
 Source: KIP-890, Kafka's AddPartitionsToTxnManager.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import trio

@@ -6,8 +6,6 @@ succeed, or until another broker coordinates the transaction. Markers that wait 
 as soon as their partition has another leader.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 

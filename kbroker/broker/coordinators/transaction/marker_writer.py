@@ -1,7 +1,5 @@
 """Writes the markers that end transactions into partitions that this broker leads."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

@@ -1,7 +1,5 @@
 """The records of __transaction_state, as values and as Kafka's bytes (TransactionLog)."""
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ Only a key's last value matters, because it is the whole state of a transactiona
 buffered as bytes and decoded at the end.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING
 

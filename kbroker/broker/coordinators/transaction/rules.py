@@ -5,8 +5,6 @@ refuses. At transaction.version 2, a producer gets a new epoch whenever a transa
 (KIP-890). Older producers keep their epoch until it is fenced.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.wire.errors import ErrorCode, RequestError

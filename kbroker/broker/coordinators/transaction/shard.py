@@ -2,10 +2,8 @@
 TransactionStateManager).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.broker.coordinators.runtime.deadlines import NEVER, Deadline
 from kbroker.broker.coordinators.runtime.replaced import Replaced
@@ -69,7 +67,7 @@ class TimedOut(NamedTuple):
 
 
 Task = MarkersDue | TimedOut
-TransactionResult: TypeAlias = "Result[Record, Decided, Transaction]"
+type TransactionResult = Result[Record, Decided, Transaction]
 
 
 class TransactionShard:

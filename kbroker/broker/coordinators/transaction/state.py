@@ -1,7 +1,5 @@
 """A transactional id: its producer, and the transaction that is open or was the last."""
 
-from __future__ import annotations
-
 from enum import Enum
 from functools import cached_property
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Sends coordinators' requests to other brokers over persistent connections."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 

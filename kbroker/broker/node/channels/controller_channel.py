@@ -6,8 +6,6 @@ sent as they are, with the rights of its connection.
 Source: NodeToControllerChannelManager, ForwardingManager.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import math
 from contextlib import suppress

@@ -6,8 +6,6 @@ on, so that its connection can be used again: on a slow link, opening one can ta
 election. Source: KafkaNetworkChannel, RaftManager.
 """
 
-from __future__ import annotations
-
 import logging
 from math import inf
 from typing import TYPE_CHECKING, Any, Final

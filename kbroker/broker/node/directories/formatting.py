@@ -4,8 +4,6 @@ Startup formats new directories automatically. Formatting in advance sets the cl
 initial feature levels. Source: Formatter.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.metadata_log.format import format_log_dir

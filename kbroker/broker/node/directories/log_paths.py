@@ -1,7 +1,5 @@
 """Which log directories a node has, according to its configuration."""
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -5,8 +5,6 @@ An empty directory is formatted (meta.properties, bootstrap.checkpoint), as
 is; it gets a directory.id if it is older than Kafka 3.7.
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

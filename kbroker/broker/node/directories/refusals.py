@@ -3,8 +3,6 @@
 Each gives the facts to decide by. Files are to be moved, not deleted, so a mistake can be undone.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.metadata_log.quorum_state import QUORUM_STATE_FILE

@@ -4,8 +4,6 @@ It asks for it once it follows the leader. If the quorum still has this node's i
 of a disk that is gone, that voter is removed first. Source: KafkaRaftClient.pollFollowerAsObserver.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

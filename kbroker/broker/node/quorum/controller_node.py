@@ -1,7 +1,5 @@
 """A controller that other nodes can reach: the server of its listeners, and its registration."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

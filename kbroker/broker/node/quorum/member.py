@@ -4,8 +4,6 @@ It is a controller or an observer. If there may be other nodes, it has a way to 
 its controller's listeners, and keeps its controller registered.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ The dynamic stores are known only with the metadata. If they cannot be used then
 because those of the properties file may trust a CA that has since been removed.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING
 

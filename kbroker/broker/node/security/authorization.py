@@ -1,7 +1,5 @@
 """Puts the authorizer, if one is configured, in front of the handlers of an API table."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.config.parsers.authorizer import authorizer_settings

@@ -1,7 +1,5 @@
 """Sets the SCRAM users that a broker is started with."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.node.errors import StartupError

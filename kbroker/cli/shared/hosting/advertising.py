@@ -4,8 +4,6 @@ The `ready:` line has the addresses that are bound, but clients go on to the adv
 name is looked up, because a slow resolver would delay the start.
 """
 
-from __future__ import annotations
-
 import logging
 import socket
 from typing import TYPE_CHECKING

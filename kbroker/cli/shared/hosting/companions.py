@@ -3,8 +3,6 @@
 Without those options, nothing more is imported and the broker runs as it is.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -1,7 +1,5 @@
 """--detach: starts a child for the service, and copies its output up to the `ready:` line."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Runs a hub, and the HTTP services on it, beside the broker or the cluster of a command."""
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import ExitStack, asynccontextmanager, closing

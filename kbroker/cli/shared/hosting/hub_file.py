@@ -4,8 +4,6 @@ Whoever writes it controls the nodes, and their configuration still names it aft
 ended. So it counts only if it is private, and while the command holds a lock on it.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

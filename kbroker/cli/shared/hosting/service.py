@@ -3,8 +3,6 @@
 With --detach the command continues in a child (`detaching.py`), whose `ready:` line must come last.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import TYPE_CHECKING

@@ -4,12 +4,10 @@ argparse has no public way to list arguments or to extend its messages. Only thi
 inner API.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import re
-from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, TypeAlias
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from kbroker.common.durations import duration_s
 from kbroker.common.inputs import UserError, whole_number
@@ -94,7 +92,7 @@ def suggestion(word: str, known: Iterable[str], likeness_min: float = 0.7) -> st
     return next(iter(get_close_matches(word, list(known), n=1, cutoff=likeness_min)), None)
 
 
-Actions: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
+type Actions = argparse._SubParsersAction[argparse.ArgumentParser]
 
 
 def arguments_of(parser: argparse.ArgumentParser) -> list[argparse.Action]:

@@ -3,8 +3,6 @@
 The shell runs `kbroker` for each completion, with the line in its environment.
 """
 
-from __future__ import annotations
-
 import os
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Where a broker's keys are set: the properties file, the environment, and --set."""
 
-from __future__ import annotations
-
 import logging
 import os
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The options and variables that say where HTTP services listen, and under which names."""
 
-from __future__ import annotations
-
 import argparse
 from typing import TYPE_CHECKING, Final
 

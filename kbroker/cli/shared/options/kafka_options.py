@@ -1,7 +1,5 @@
 """Accepts `--topic` and `--group`, as Kafka's tools spell them, for positional arguments."""
 
-from __future__ import annotations
-
 import argparse
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Feature levels in arguments: FEATURE=LEVEL, and the names of metadata.version's levels."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError, whole_number

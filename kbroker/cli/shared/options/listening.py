@@ -1,7 +1,5 @@
 """The options --port and --listen of `run` and `cluster start`."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 

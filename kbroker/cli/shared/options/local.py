@@ -1,7 +1,5 @@
 """The options and the logging of commands that run a broker."""
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

@@ -1,7 +1,5 @@
 """The options --secure and --secure-dir of the commands that run brokers."""
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The option --decode of `consume` and `console`."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import TYPE_CHECKING

@@ -7,8 +7,6 @@ If `produce --json` is given no registry, it looks for a topic's subject in the 
 id that no registry can check too, unless the export is of this cluster.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import contextmanager, suppress
 from functools import partial, reduce

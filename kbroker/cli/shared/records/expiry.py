@@ -4,8 +4,6 @@ A topic that the command has created gets a longer retention, as a seed's does. 
 a record that is past the retention is refused, and one that is close to it causes a warning.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Final
 

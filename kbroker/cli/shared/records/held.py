@@ -1,7 +1,5 @@
 """Keeps records that wait for the end of their input, in memory and then in a temporary file."""
 
-from __future__ import annotations
-
 import marshal
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

@@ -3,8 +3,6 @@
 `kbroker.client.record_json.forms` describes the fields.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

@@ -1,7 +1,5 @@
 """How `consume` prints records: values, parts of a record, or lines of JSON."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

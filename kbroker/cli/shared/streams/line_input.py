@@ -1,7 +1,5 @@
 """Reads lines from a file or standard input as they arrive, for `kbroker produce`."""
 
-from __future__ import annotations
-
 import os
 import stat
 import sys

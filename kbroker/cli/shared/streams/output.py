@@ -5,8 +5,6 @@ standard output is a terminal, rich draws the table, coloured and as wide as the
 it is plain text, aligned and never cut. NO_COLOR is obeyed. rich is imported only when it draws.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from typing import TYPE_CHECKING, NamedTuple, Union

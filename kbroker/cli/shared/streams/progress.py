@@ -1,7 +1,5 @@
 """Shows the progress of long work on standard error, if nothing else writes to that terminal."""
 
-from __future__ import annotations
-
 import sys
 import time
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Asks the person at a terminal before a command destroys something."""
 
-from __future__ import annotations
-
 import sys
 
 from kbroker.system import streams

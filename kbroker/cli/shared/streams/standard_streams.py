@@ -11,8 +11,6 @@
 - Lines end with LF on every system.
 """
 
-from __future__ import annotations
-
 import codecs
 import io
 import os

@@ -4,8 +4,6 @@ By default, rich reads `[b]` in a string as a style and `:email:` as an emoji. A
 so whatever its console says, unless it gets `markup=False`; a format string as a column does not.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Decodes the streams that users give to commands, however their editor saved them."""
 
-from __future__ import annotations
-
 import argparse
 import codecs
 from contextlib import suppress

@@ -5,8 +5,6 @@ export has lost is refused, as is one that could mean two things. If an export d
 it has lost any, a note says so.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError

@@ -17,8 +17,6 @@ Their limits:
 A missing value, or an empty one from kaf, is refused until the user says whether it is a tombstone.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode
 from typing import TYPE_CHECKING, Final
 

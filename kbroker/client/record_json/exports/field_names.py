@@ -1,7 +1,5 @@
 """Reads the fields whose names say what they hold, whichever tool has exported the record."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from functools import lru_cache

@@ -8,8 +8,6 @@ Their limits:
   are undone. Others are refused, as is a record whose sizes show that bytes or headers were lost.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from typing import TYPE_CHECKING, Final

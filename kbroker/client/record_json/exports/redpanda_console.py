@@ -12,8 +12,6 @@ From release 3.3 on, a size shows whether text is the original. Other text cause
 refused if it is known to differ.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress

@@ -1,13 +1,11 @@
 """Turns the strings of an export into bytes, and finds those that may not be the record's."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode, b64encode
 from contextlib import suppress
 from decimal import Decimal
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.client.records.schema_ids import ID_BYTES
 from kbroker.common.inputs import UserError
@@ -17,7 +15,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.record_json.notes import Notes
 
-Fields: TypeAlias = dict[str, Any]
+type Fields = dict[str, Any]
 
 PARTS: Final = ("key", "value")
 TOOL_FIELD: Final = "exported_by"

@@ -1,7 +1,5 @@
 """Runs a Java expression with Python's `re`, which has lookaround and groups."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from itertools import dropwhile

@@ -4,8 +4,6 @@ RE2 has no possessive quantifiers, and its `$` does not match before a last line
 matters depends on the characters that can come next, so an expression is written from its end.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from itertools import takewhile
 from typing import Final

@@ -3,8 +3,6 @@
 Source: the documentation of java.util.regex.Pattern, and comparisons with a JVM.
 """
 
-from __future__ import annotations
-
 from itertools import chain
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reads the parts of an expression that match one character: literals, escapes and classes."""
 
-from __future__ import annotations
-
 import re
 import sys
 import unicodedata

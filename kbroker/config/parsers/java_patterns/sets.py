@@ -1,7 +1,5 @@
 """Sets of characters, as integers with a bit for each code point. A complement is negative."""
 
-from __future__ import annotations
-
 import re
 import sys
 from array import array

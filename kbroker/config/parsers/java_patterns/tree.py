@@ -1,7 +1,5 @@
 """The parts of a parsed expression."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 

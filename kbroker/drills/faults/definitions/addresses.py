@@ -4,8 +4,6 @@ A client that names the node it expects gets REBOOTSTRAP_REQUIRED there (KIP-124
 notice through errors such as NOT_LEADER_OR_FOLLOWER, and through the metadata.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Faults that add valid but unusual input: special characters, binary keys, or a huge record."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Final
 

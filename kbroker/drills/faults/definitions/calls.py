@@ -4,8 +4,6 @@ Each effect is one that Apache Kafka can have on that request. chaos/repertoire.
 code for them.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final

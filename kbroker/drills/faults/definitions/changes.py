@@ -1,7 +1,5 @@
 """Preconditions, checks and helpers shared by several fault definitions. It defines no fault."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Faults of the brokers: rejected writes, outages, restarts, crashes and leadership moves."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

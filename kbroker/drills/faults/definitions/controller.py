@@ -6,8 +6,6 @@ For a scenario such as `first.create-topics+no-controller`, the drill deletes th
 the service has created, so that the service creates them again.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """The faults of unusual input, and of brokers that have only just started."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final

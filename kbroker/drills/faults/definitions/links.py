@@ -3,8 +3,6 @@
 calls.py has the faults that also apply to Kafka requests, such as a connection reset.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

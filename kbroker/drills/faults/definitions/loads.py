@@ -3,8 +3,6 @@
 Most can be combined with any other fault, whenever that is injected.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Faults in which a fetch begins or ends within a batch, or a log does not start at offset 0."""
 
-from __future__ import annotations
-
 import signal
 from math import ulp
 from typing import TYPE_CHECKING, Final

@@ -4,8 +4,6 @@ The transactions are real, so the broker itself provides the markers, the last s
 list of aborted transactions in a Fetch response.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

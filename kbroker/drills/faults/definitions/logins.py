@@ -4,8 +4,6 @@ Kafka checks them only when a connection is opened, or a login is renewed. timer
 that succeeds.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final

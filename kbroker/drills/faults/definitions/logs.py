@@ -4,10 +4,8 @@ The bytes are stored as control/batches.py encodes them, so Apache Kafka would s
 Kafka's DefaultRecordBatch for the format, and Cleaner and MemoryRecords.filterTo for compaction.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.faults.context import Extra, Unreached
 from kbroker.drills.faults.fault import (
@@ -44,7 +42,7 @@ if TYPE_CHECKING:
     from kbroker.drills.faults.moments import CallMoment
     from kbroker.harness.control.entries import Entry
 
-Shape: TypeAlias = "Callable[[Context, Run], Iterable[Entry | Extra]]"
+type Shape = Callable[[Context, Run], Iterable[Entry | Extra]]
 
 PIECES: Final = 3
 BATCH_BYTES_MAX: Final = 1_048_588  # the default of message.max.bytes

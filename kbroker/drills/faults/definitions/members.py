@@ -1,7 +1,5 @@
 """Faults caused by other members of the service's group, or by changes to the group's configs."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
 from functools import partial

@@ -3,8 +3,6 @@
 The comment above a fault names its section in Kafka's operations guide, or Kafka's class.
 """
 
-from __future__ import annotations
-
 import signal
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final

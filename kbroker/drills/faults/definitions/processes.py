@@ -1,7 +1,5 @@
 """Faults that stop, pause, add, evict or fence instances of the service."""
 
-from __future__ import annotations
-
 import signal
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final

@@ -4,8 +4,6 @@ Each simulates a broker state, with the error that each API and version gets in 
 comments name the classes of Apache Kafka that return those errors.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final

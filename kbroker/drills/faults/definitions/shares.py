@@ -4,8 +4,6 @@ Most other faults apply to such a service too: its acknowledgements count as com
 ShareFetch requests as fetches.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

@@ -3,8 +3,6 @@
 The drill responds as a proxy in front of the server would. calls.py has the status 503.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Faults in which an operator changes the service's quotas, ACLs or consumer groups."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -4,8 +4,6 @@ Each triggers the broker's own expiry code without the wait. The comment above a
 config key and Kafka's class.
 """
 
-from __future__ import annotations
-
 import signal
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """The faults of topics that an operator changes ("Modifying topics" in Kafka's guide)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final

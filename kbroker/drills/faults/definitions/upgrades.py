@@ -4,8 +4,6 @@ A client learns of API versions and feature levels only when it opens a connecti
 KIP-584). So each change of a feature is followed by a restart of the nodes.
 """
 
-from __future__ import annotations
-
 import signal
 from dataclasses import replace
 from functools import partial

@@ -5,8 +5,6 @@ results that later services lack follow from it. A duplicate is blamed on the se
 If only one service is tested, it is blamed for everything.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

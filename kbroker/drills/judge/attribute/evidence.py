@@ -1,7 +1,5 @@
 """Defines `Evidence`: the facts used to diagnose why one input record was mishandled."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

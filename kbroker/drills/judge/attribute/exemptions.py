@@ -6,8 +6,6 @@ then excused after a bad record, or after the faults `gaps`, `transactions`, `ab
 not deliver it.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.faults.events import Called, Joined, ProcessChanged, Skipped

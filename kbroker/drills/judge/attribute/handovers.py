@@ -1,7 +1,5 @@
 """Follows a record from one service to the next, by the ids that their results keep."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple

@@ -3,8 +3,6 @@
 A `Case` is one problem, with the facts that decide whether it is an error, a warning or a note.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ The command only says that something is wrong. Comparing the results with the ba
 tells where: a record reached a service twice, or was not passed on.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from kbroker.drills.judge.compare.differences import Differences

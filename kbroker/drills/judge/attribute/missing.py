@@ -1,7 +1,5 @@
 """Decides whether missing results are lost, were replaced by wrong ones, or may still come."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.faults.fault import Exemption

@@ -1,7 +1,5 @@
 """Defines `Part`: the missing, duplicated or wrong results that one service caused in a test."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Collects the events of one input record in a multi-service drill, upstream services included."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

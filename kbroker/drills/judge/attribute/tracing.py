@@ -3,8 +3,6 @@
 The events, such as fetches, calls, writes and commits, make up the record's `Trace`.
 """
 
-from __future__ import annotations
-
 import re
 from functools import cached_property
 from itertools import islice

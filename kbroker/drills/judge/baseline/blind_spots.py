@@ -4,10 +4,8 @@ It simulates a loss, a changed value, a duplicate and a swap in the baseline run
 topic and --results command, and judges the altered results with the user's options.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.events.observations import Observations, ServiceRound
 from kbroker.drills.judge.account import promised_places
@@ -30,7 +28,7 @@ if TYPE_CHECKING:
 
     from .planting import Planted
 
-Unnoticed: TypeAlias = "dict[Planted, set[str]]"  # the places in which each harm would pass
+type Unnoticed = dict[Planted, set[str]]  # the places in which each harm would pass
 _PROMISES: Final[dict[Planted, PromiseName]] = {
     "loss": "at-least-once",
     "changed value": "at-least-once",

@@ -1,7 +1,5 @@
 """Explains why a baseline run is unusable, as when the service fails or its results vary."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from functools import partial

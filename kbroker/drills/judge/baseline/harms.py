@@ -1,7 +1,5 @@
 """Finds lost and duplicated results in the baseline run, by the input record of each result."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from math import gcd

@@ -1,12 +1,10 @@
 """Simulates a buggy service by losing, changing, duplicating or swapping recorded results."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace
 from itertools import islice
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal
 
 from kbroker.drills.judge.compare.outputs import is_of_lines
 
@@ -17,7 +15,7 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.compare.outputs import Output
     from kbroker.drills.judge.inputs import Reference
 
-Planted: TypeAlias = Literal["loss", "changed value", "duplicate", "swap"]
+type Planted = Literal["loss", "changed value", "duplicate", "swap"]
 FIELDS_MAX: Final = 20  # of one result, that are changed in turn
 _COLUMN: Final = re.compile(rb"[^\s|,;]+")
 

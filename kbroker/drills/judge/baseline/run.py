@@ -1,7 +1,5 @@
 """Checks the two runs without faults, and derives the expected results from them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Checks that each service has started and has kept running during the baseline run."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.drills.judge.grade.facts import Fact

@@ -1,7 +1,5 @@
 """Lists what the drills cannot check, with an error if that is a guarantee the user demands."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 

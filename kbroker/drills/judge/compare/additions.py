@@ -4,8 +4,6 @@ The baseline run is short, so it can miss a field that is rarely set or rarely c
 that a timer writes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING
 

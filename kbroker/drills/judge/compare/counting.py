@@ -1,7 +1,5 @@
 """Finds missing, duplicated and unexpected results by counting them against the expected ones."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Defines the ways in which a service's results can differ from those of the run without faults."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple

@@ -4,8 +4,6 @@ Each test replays the input records of the --seed file with fresh ids. A `Page` 
 of input and its results.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from dataclasses import replace

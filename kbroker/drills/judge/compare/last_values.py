@@ -5,16 +5,14 @@ key's records are handled in another order, the result shows an earlier record. 
 in any order, and shows none of its records.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from .outputs import Output
 
-Marks: TypeAlias = "set[bytes | int]"  # the words and the ids in a record or a result
+type Marks = set[bytes | int]  # the words and the ids in a record or a result
 
 
 class LastValues:

@@ -3,8 +3,6 @@
 Each batch is a copy of the records in the --seed file, with fresh ids. A `Page` holds one batch.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

@@ -7,11 +7,9 @@ input record that it was made from. Kafka keeps no order between partitions, so 
 must lie in one partition. `last_values.py` covers the tables that have one result for each key.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from .outputs import is_of_lines
 
@@ -23,8 +21,8 @@ if TYPE_CHECKING:
 
 _WORDS: Final = (re.compile(rb"[^\s,;|\"'{}\[\]()=:]+"), re.compile(rb"[A-Za-z0-9]+"))
 
-_Ranked: TypeAlias = "tuple[int, Output]"  # a result after its place in the baseline run's order
-_Sequences: TypeAlias = "dict[tuple[str, bytes | None], list[Output]]"
+type _Ranked = tuple[int, Output]  # a result after its place in the baseline run's order
+type _Sequences = dict[tuple[str, bytes | None], list[Output]]
 
 
 class Overtaking(NamedTuple):

@@ -5,12 +5,10 @@ results are the same if they come from the same topic or command (their `source`
 identifying fields.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.common.text import cut, printable, text_decoder
 from kbroker.drills.seed.ids import is_binary
@@ -37,7 +35,7 @@ _SEPARATORS: Final = ("\t", "|", ",", ";")
 _DECORATION: Final = re.compile(r"[-+=| ]*|\(\d+ rows?\)")
 _SCHEMA_ID: Final = re.compile(rb"\A\x00.{4}(?=\{\s*\")", re.DOTALL)  # in front of a JSON object
 
-Identity: TypeAlias = tuple[str, tuple[tuple[str, str], ...]]
+type Identity = tuple[str, tuple[tuple[str, str], ...]]
 
 
 class Output(NamedTuple):

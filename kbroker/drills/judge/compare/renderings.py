@@ -1,7 +1,5 @@
 """Finds how unusual characters that the drill inserted into an input appear in the results."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Finds the fields in which the results of two runs differ, such as times and random ids."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple
 

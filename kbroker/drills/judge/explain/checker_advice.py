@@ -3,8 +3,6 @@
 Such advice comes from the checker, which unlike the drill sees no results, calls or exits.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

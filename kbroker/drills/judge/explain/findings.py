@@ -1,7 +1,5 @@
 """Writes the finding for each problem: a message, one record's timeline, and the likely bug."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 

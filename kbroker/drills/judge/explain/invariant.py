@@ -1,7 +1,5 @@
 """Writes the finding for a failure of the user's --invariant command."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

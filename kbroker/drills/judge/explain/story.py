@@ -1,7 +1,5 @@
 """Turns the events of one input record into the timeline ("story") printed with a finding."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Defines `Case`, a detected problem without a severity or message yet, and finds its severity."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import TYPE_CHECKING

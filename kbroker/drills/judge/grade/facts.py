@@ -1,7 +1,5 @@
 """Lists the facts that decide whether a finding is an error, a warning or a note."""
 
-from __future__ import annotations
-
 from enum import Flag, auto
 from typing import TYPE_CHECKING
 

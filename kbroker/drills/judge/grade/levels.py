@@ -6,8 +6,6 @@ drill tries to reproduce, and any other warning fails its drill unless the basel
 well.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 

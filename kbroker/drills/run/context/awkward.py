@@ -5,8 +5,6 @@ A control record with a harmless change goes first. Only if that change reaches 
 string known to be free text, and not a code or the name of something that must exist.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Performs the broker operations that faults ask for, and logs each one that succeeds."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Writes a round's input records around the fault, and lets faults change those records."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager, contextmanager
 from itertools import groupby
 from math import ceil

@@ -1,7 +1,5 @@
 """Writes a round's input with the scenario's load: padded, one by one, or with a backlog."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING, Final
 

@@ -4,8 +4,6 @@ That call of the service is held while the fault is set up, so there is no race.
 makes no calls while it works needs a point that is chosen by time.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

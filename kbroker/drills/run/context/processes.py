@@ -1,7 +1,5 @@
 """Stops, freezes and starts a service's instances for a fault, and restores them afterwards."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

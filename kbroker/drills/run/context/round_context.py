@@ -1,7 +1,5 @@
 """Injects a scenario's faults into a running service, going by their properties, not names."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING

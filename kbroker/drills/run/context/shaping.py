@@ -1,7 +1,5 @@
 """Lets a fault choose how some input records are grouped into batches and transactions."""
 
-from __future__ import annotations
-
 from itertools import accumulate, groupby
 from typing import TYPE_CHECKING, Final
 

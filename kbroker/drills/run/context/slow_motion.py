@@ -4,8 +4,6 @@ In production, a slow record or the garbage collector does that some day. The se
 runs only in short steps. So it does not matter how fast it works, or how late kbroker acts.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

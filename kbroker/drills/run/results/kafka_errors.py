@@ -1,7 +1,5 @@
 """Finds the errors that Kafka has returned to the service, so that a report can name them."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Runs the user's --results commands, and records each printed line as a service's result."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio

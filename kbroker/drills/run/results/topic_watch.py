@@ -1,12 +1,10 @@
 """Polls topics, groups and --results, and records the services' output in the `Ledger`."""
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from itertools import repeat, zip_longest
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -36,7 +34,7 @@ if TYPE_CHECKING:
 
     from .results_command import Lines
 
-OnLocation: TypeAlias = "Callable[[Location], None]"
+type OnLocation = Callable[[Location], None]
 
 # Brokers are read after each event. They finish some work later, such as a transaction's markers
 # or the end of a session, so a few more reads follow at growing intervals.

@@ -4,8 +4,6 @@ A round's usual input is soon handled. Races need more: a fetch that is under wa
 is taken away, or records that wait in a buffer when the process stops.
 """
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Runs the user's --invariant command once the service has finished a round's input."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

@@ -1,7 +1,5 @@
 """Collects the facts about a round into `Observations`, from which its verdict is computed."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Final
 

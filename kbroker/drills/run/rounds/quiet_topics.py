@@ -14,8 +14,6 @@ A compacted topic gets its records before it goes quiet, so that a table is comp
 needed.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

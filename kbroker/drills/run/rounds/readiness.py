@@ -1,7 +1,5 @@
 """Waits until a service is ready for more input, where its group's state does not show that."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

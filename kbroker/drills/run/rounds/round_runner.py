@@ -1,7 +1,5 @@
 """Runs one round: writes input records before, during and after the faults of a scenario."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Holds what is known about the service or services under test, across their restarts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

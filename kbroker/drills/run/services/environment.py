@@ -1,7 +1,5 @@
 """Passes ports and server addresses to a service, in environment variables and {placeholders}."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

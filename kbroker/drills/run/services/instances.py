@@ -1,7 +1,5 @@
 """Starts and stops a service's instances, and removes a dead one's members and transactions."""
 
-from __future__ import annotations
-
 import signal
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

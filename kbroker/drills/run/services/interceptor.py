@@ -1,7 +1,5 @@
 """Intercepts a service's calls to Kafka and to other servers, and can hold or fail them."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final

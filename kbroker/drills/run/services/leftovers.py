@@ -3,8 +3,6 @@
 A function that is given `groups`, or transactional ids as `names`, leaves all others alone.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

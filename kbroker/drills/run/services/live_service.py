@@ -1,7 +1,5 @@
 """Holds one running service: its processes, its TCP relays, and the log of its requests."""
 
-from __future__ import annotations
-
 import socket
 from collections import Counter
 from contextlib import suppress

@@ -7,8 +7,6 @@ It works on Linux and macOS, where an open file counts only once it has changed.
 service in a container, or a working directory with more than `ENTRIES_MAX` files.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections import deque

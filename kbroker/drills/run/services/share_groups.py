@@ -3,8 +3,6 @@
 The functions raise ClientError or ControlError.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.client.admin.configs import Resource, describe_configs

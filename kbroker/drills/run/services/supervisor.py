@@ -1,7 +1,5 @@
 """Runs the instances of a service, and restarts one that exits by itself."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ Many programs split their setting at its colon. They work with a single broker, 
 connect to a cluster, or exit at once. One address is enough, since it tells a client the others.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 

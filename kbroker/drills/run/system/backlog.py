@@ -1,8 +1,6 @@
 """Writes a backlog (many copies of the sample input at once), and waits until it is consumed."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -25,7 +23,7 @@ if TYPE_CHECKING:
 
     from .live_system import LiveSystem
 
-Change: TypeAlias = "Callable[[Page], Awaitable[list[Input]]]"  # returns the input of a copy
+type Change = Callable[[Page], Awaitable[list[Input]]]  # returns the input of a copy
 
 EVICTIONS_MAX: Final = 3  # without a commit between them
 WRITE_MAX: Final = 50_000  # records at a time

@@ -1,7 +1,5 @@
 """Counts how many of a round's expected results have arrived, so that waits can see progress."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.plan.waiting import timeout_of

@@ -1,7 +1,5 @@
 """Gives the service its input: as records in topics, or through the command of `--feed`."""
 
-from __future__ import annotations
-
 from collections import deque
 from contextlib import contextmanager
 from functools import partial

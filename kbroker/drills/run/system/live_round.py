@@ -1,7 +1,5 @@
 """Holds the state that lasts only for one scenario's pass of test input."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

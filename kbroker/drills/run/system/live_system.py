@@ -1,7 +1,5 @@
 """Holds the running brokers and services, on which one or more scenarios are run in turn."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final

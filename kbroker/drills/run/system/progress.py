@@ -1,7 +1,5 @@
 """Tracks how far the services have got in a round, and how long they have been silent."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass, field

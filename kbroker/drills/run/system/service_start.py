@@ -4,8 +4,6 @@ The input is written only once a service reads all input partitions, so that a c
 at `latest` gets it too.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

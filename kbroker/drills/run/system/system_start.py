@@ -1,7 +1,5 @@
 """Starts all that a drill runs on: fresh brokers, the TCP relays and the user's services."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Chooses how many jobs run side by side if the user has not passed --jobs. It does no I/O."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from .sharing import remedies

@@ -4,8 +4,6 @@ It looks at the options and at what the service used in the baseline run. Anythi
 to be separate counts as shared. A name with {job} in it is separate.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from typing import TYPE_CHECKING, Final

@@ -1,10 +1,8 @@
 """The changes to an application that findings recommend, each with library-neutral wording."""
 
-from __future__ import annotations
+from typing import Final, Literal
 
-from typing import Final, Literal, TypeAlias
-
-Change: TypeAlias = Literal[
+Change = Literal[
     "idempotence",
     "acks",
     "one_in_flight",

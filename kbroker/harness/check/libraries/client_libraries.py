@@ -4,8 +4,6 @@ If the patterns of two libraries match, the first wins. The Java client before 2
 unknown: it sends no software name, and its API versions match no entry.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from .rows import Library

@@ -4,8 +4,6 @@ If the patterns of two frameworks match, the first wins. Advice never recommends
 the framework's default: where the library's advice would, the framework overrides it.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from .changes import GENERAL

@@ -3,8 +3,6 @@
 If two entries match a finding, the first wins.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from .rows import KnownBug, Product, Sign

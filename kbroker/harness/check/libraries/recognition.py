@@ -4,8 +4,6 @@ Most libraries name their software (KIP-511). KafkaJS, aiokafka and kafka-go do 
 replace their default client ids. They are known by the versions of their requests.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

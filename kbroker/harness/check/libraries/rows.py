@@ -1,9 +1,7 @@
 """The dataclasses that describe client libraries, frameworks and their known bugs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal
 
 from kbroker.wire.api_keys import ApiKey
 
@@ -94,7 +92,7 @@ class Framework:
 
 
 # What the trace of a harm can show. The drills' diagnosis has a test for each.
-Fact: TypeAlias = Literal[
+Fact = Literal[
     "never_joins",
     "never_delivered",
     "stops_at_offset_fetch",

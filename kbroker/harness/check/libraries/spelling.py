@@ -1,7 +1,5 @@
 """Words a recommended fix in the terms of a particular framework or client library."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .changes import GENERAL

@@ -1,7 +1,5 @@
 """A consumer with read_uncommitted was sent records of a transaction that was aborted."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -6,8 +6,6 @@ a commit is taken for an outbox relay or a periodic writer, whose writes overlap
 chance.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING, Final

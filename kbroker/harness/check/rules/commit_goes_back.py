@@ -1,7 +1,5 @@
 """A group member commits an offset below the committed one, without having sought back to it."""
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass, field
 from math import inf

@@ -1,7 +1,5 @@
 """A group commits the offset of its last record, and not the one after it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -1,7 +1,5 @@
 """A member commits an offset above the log end offset."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.harness.check.client_fixes import client_text

@@ -1,7 +1,5 @@
 """A group loses a member again and again, and is served the same records each time."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 

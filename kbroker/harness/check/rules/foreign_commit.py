@@ -1,7 +1,5 @@
 """A member changes the committed offset of a partition that another member owns."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.harness.check.client_fixes import advice, client_text

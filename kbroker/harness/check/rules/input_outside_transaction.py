@@ -1,7 +1,5 @@
 """An application writes its output in transactions, but commits its input with the consumer."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """The same key reaches two partitions of a topic."""
 
-from __future__ import annotations
-
 import zlib
 from collections import deque
 from dataclasses import dataclass, field, replace

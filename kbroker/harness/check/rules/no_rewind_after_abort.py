@@ -3,8 +3,6 @@
 This is only a warning: later output with other keys and values may include that input.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from math import inf
 from typing import TYPE_CHECKING, Final

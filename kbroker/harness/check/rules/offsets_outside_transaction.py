@@ -1,7 +1,5 @@
 """A group commits the offsets of a partition both inside and outside transactions."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.harness.check.client_fixes import advice, client_text

@@ -1,7 +1,5 @@
 """A group's leader assigns a partition to nobody, or to a member that did not subscribe to it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.common.text import count_text

@@ -1,7 +1,5 @@
 """A client creates a producer, or a connection, for each record."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Two producers with one transactional id take it from each other in turn."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """A client writes a value without a known schema id to a topic with a registered value schema."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """A consumer without a valid offset goes to the end of a log, past records that it never read."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple

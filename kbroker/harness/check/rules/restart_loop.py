@@ -1,7 +1,5 @@
 """A consumer restarts again and again at the same offset, and never gets past it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import partial
 from math import inf

@@ -1,7 +1,5 @@
 """A non-idempotent producer's retry is stored after a later batch, which reorders records."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """A producer has a setting that can lose or duplicate records, even if none has been yet."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.harness.check.client_fixes import client_text, idempotence_advice

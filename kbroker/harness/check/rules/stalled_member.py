@@ -3,8 +3,6 @@
 It is only a warning: a member that has paused, or is still at work, looks the same.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final

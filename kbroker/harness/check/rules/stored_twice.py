@@ -7,8 +7,6 @@ Equal timestamps prove a retry. Some libraries give a retry new ones, and then t
 from an application that has restarted, or that sends equal records on purpose.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.text import count_text

@@ -1,7 +1,5 @@
 """A Produce failed, and its records never arrived."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.text import count_text

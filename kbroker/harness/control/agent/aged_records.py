@@ -1,7 +1,5 @@
 """The ages of a log's records after a test has advanced the clock."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.storage.log.record_ages import RecordAges

@@ -5,8 +5,6 @@ offset to their wall clock. Quorum, replication and connection timers are unaffe
 validation of new records' timestamps.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

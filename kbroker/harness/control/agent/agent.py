@@ -4,8 +4,6 @@ The test hub (`Hub`) coordinates the test operations of all nodes, and holds the
 clock.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Appends batches that no producer could send, such as those that compaction leaves behind."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.harness.control.errors import ControlError

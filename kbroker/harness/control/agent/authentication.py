@@ -1,7 +1,5 @@
 """Applies the fault rules that refuse logins, or that replace a listener's certificate."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 

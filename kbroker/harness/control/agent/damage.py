@@ -4,8 +4,6 @@ Kafka sends stored batches without checking them, so only the client can notice.
 intact, and a client that skips the check gets the right ones.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.storage.record.batch import ATTRIBUTES_AT, LOG_OVERHEAD

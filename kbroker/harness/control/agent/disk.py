@@ -1,7 +1,5 @@
 """A disk for tests that can simulate being full, and release a killed broker's locks."""
 
-from __future__ import annotations
-
 import errno
 import os
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 They bypass the listeners, so they need no TLS or SASL, and no fault affects them.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.delayed import DelayedOperation

@@ -1,7 +1,5 @@
 """Makes a broker's timeouts expire now, or postpones them. Each function returns a count."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.group.deadlines import JoinDue, SessionDue, SyncDue, TimerDue

@@ -3,8 +3,6 @@
 Only Kafka's own files count as data. Anything else in a log directory is left alone.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 The test hub, which coordinates all nodes, carries them out.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

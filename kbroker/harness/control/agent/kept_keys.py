@@ -1,7 +1,5 @@
 """The static keys that are kept with a broker's data. None is a secret, an address or a path."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.broker_values import BROKER_KEYS

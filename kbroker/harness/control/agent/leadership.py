@@ -1,7 +1,5 @@
 """Checks whether partition leadership has settled after nodes have stopped or come back."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE

@@ -3,8 +3,6 @@
 Also records when each member last accepted an assignment.
 """
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 

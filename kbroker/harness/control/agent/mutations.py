@@ -3,8 +3,6 @@
 This runs inside the broker, because quotas do not apply to the client of the test operations.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 from uuid import uuid4
 

@@ -4,8 +4,6 @@ It keeps the broker's ports across restarts, can refuse connections, and can iso
 other nodes. Isolation stalls the connections that this node opens; the other nodes stall theirs.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Records each request's outcome in the journal, and holds responses while a broker is paused."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING, Any

@@ -4,8 +4,6 @@ A consumer fetches a partition only once it has a position there, so this is how
 that a record written now will be read.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -5,8 +5,6 @@ and Metadata are served whole and their responses amended, because they can cove
 they do not name: those of a fetch session, or all.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 import trio

@@ -1,7 +1,5 @@
 """Copies a response's errors, offsets and assignments to its journal entry, but no records."""
 
-from __future__ import annotations
-
 import time
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final

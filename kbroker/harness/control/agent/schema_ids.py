@@ -4,8 +4,6 @@ Apache Kafka ignores it. Its name ends like those of Kafka's checkpoints, so tha
 snapshots treat it as data.
 """
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Final
 

@@ -3,8 +3,6 @@
 These functions block, and raise ControlError.
 """
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING, Final
 

@@ -4,8 +4,6 @@ If no fault rule, chaos mode or drill applies to a request, the only cost is its
 no task is needed to wait for its response.
 """
 
-from __future__ import annotations
-
 from contextlib import contextmanager, nullcontext
 from functools import partial
 from types import CoroutineType

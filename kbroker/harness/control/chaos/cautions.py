@@ -8,8 +8,6 @@
   is evicted until the group has committed for that partition.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.client.connection import CLIENT_ID

@@ -5,8 +5,6 @@ faults depend on the random seed and its own requests, not on how clients interl
 the very first requests get faults, so that short tests meet them. Then faults become rarer.
 """
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING, Any, Final
 

@@ -1,10 +1,8 @@
 """The summary of a client request that a node sends to the test hub to choose a fault."""
 
-from __future__ import annotations
+from typing import NamedTuple
 
-from typing import NamedTuple, TypeAlias
-
-Offsets: TypeAlias = dict[tuple[str, int], int]  # by topic and partition
+type Offsets = dict[tuple[str, int], int]  # by topic and partition
 
 
 class Facts(NamedTuple):

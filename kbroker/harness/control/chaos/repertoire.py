@@ -13,8 +13,6 @@ A Produce is refused after a short delay, so that later batches can overtake it.
 move comes just before the request is served, so an evicted member's commit fails.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import Final, Literal, NamedTuple
 

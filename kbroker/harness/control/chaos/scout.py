@@ -1,7 +1,5 @@
 """Runs beside a broker, and asks the test hub which client requests should get a fault."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.harness.control.acknowledgements import SHARE_APIS, ranges_in

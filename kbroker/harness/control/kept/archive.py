@@ -4,8 +4,6 @@ It is one file, because CI artifacts lose modes, links and empty directories. An
 written it, so all its names and sizes are checked before the first entry is extracted.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """A disk that does not preallocate: a file's configs could ask for 2 GiB for each partition."""
 
-from __future__ import annotations
-
 from kbroker.harness.control.agent.disk import ControlledDisk
 from kbroker.storage.disk.os_disk import OsFile
 

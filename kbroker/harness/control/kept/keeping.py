@@ -4,8 +4,6 @@ Unlike the operation `snapshot`, this stops no broker, since other tests may sha
 reads the files itself, since the test may have killed a node. They open as after a crash.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

@@ -4,8 +4,6 @@ A broker truncates a damaged log at its start. In a kept file that would look as
 written fewer records.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import struct

@@ -1,7 +1,5 @@
 """Finds in the copied logs the batches that a request wrote or fetched. All calls block."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from contextlib import suppress

@@ -3,8 +3,6 @@
 No other program can connect to it, and no address in the nodes' data is ever dialled.
 """
 
-from __future__ import annotations
-
 import itertools
 import socket
 from typing import TYPE_CHECKING, Final

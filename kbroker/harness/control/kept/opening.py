@@ -4,8 +4,6 @@ Their wall clock goes on from the time of the failure. They run no retention, no
 timer of a group or a transaction, and they serve only the hub's requests that read.
 """
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, Final
 

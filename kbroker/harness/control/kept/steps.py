@@ -1,7 +1,5 @@
 """Says what each request of the journal did. Lookups of metadata and heartbeats are left out."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from enum import Enum

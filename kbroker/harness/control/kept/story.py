@@ -1,7 +1,5 @@
 """The story of a failed test as its file stores it: a timeline of text, within fixed limits."""
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 from kbroker.common.text import printable

@@ -1,7 +1,5 @@
 """Builds a failed test's story from the journals, the hub's history and the copied logs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import islice
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,7 @@
 """Lists, adds and removes ACLs, with the same names as the `kbroker acls` command."""
 
 from collections.abc import Iterable, Sequence
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final
 
 from kbroker.client.admin.acls import (
     acl_fields,
@@ -29,11 +29,11 @@ from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 _OPERATIONS: Final = {code_text(each): each for each in AclOperation if each >= AclOperation.ALL}
 
-Principal: TypeAlias = Annotated[str, About("a user's name, or TYPE:NAME; * is every user")]
-OnTopic: TypeAlias = Annotated[str | None, About("on this topic, or * for all")]
-OnGroup: TypeAlias = Annotated[str | None, About("on this group, or * for all")]
-OnTransaction: TypeAlias = Annotated[str | None, About("on this transactional.id, or * for all")]
-OnCluster: TypeAlias = Annotated[bool, About("on the cluster itself")]
+Principal = Annotated[str, About("a user's name, or TYPE:NAME; * is every user")]
+OnTopic = Annotated[str | None, About("on this topic, or * for all")]
+OnGroup = Annotated[str | None, About("on this group, or * for all")]
+OnTransaction = Annotated[str | None, About("on this transactional.id, or * for all")]
+OnCluster = Annotated[bool, About("on the cluster itself")]
 
 
 async def add(

@@ -1,7 +1,7 @@
 """Shows and changes the configs of topics and groups."""
 
 from collections.abc import Sequence
-from typing import Annotated, TypeAlias
+from typing import Annotated
 
 from kbroker.client.admin.configs import Change, Resource, alter_configs, describe_configs
 from kbroker.harness.control.errors import InvalidArgument, unknown
@@ -10,8 +10,8 @@ from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.signatures import About
 from kbroker.wire.codes import ConfigOperation, ResourceType
 
-OfTopic: TypeAlias = Annotated[str | None, About("the name of a topic")]
-OfGroup: TypeAlias = Annotated[str | None, About("or the id of a group, which need not exist")]
+OfTopic = Annotated[str | None, About("the name of a topic")]
+OfGroup = Annotated[str | None, About("or the id of a group, which need not exist")]
 
 
 async def get(hub: Hub, topic: OfTopic = None, group: OfGroup = None) -> Fields:

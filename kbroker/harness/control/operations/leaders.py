@@ -1,6 +1,6 @@
 """Moves replicas and leaders, and with them coordinators, by Kafka's own admin requests."""
 
-from typing import Annotated, TypeAlias
+from typing import Annotated
 
 from kbroker.client.admin.cluster_state import ElectionType, elect_leaders, list_reassignments
 from kbroker.client.cluster import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, Cluster
@@ -23,7 +23,7 @@ from kbroker.wire.messages.alter_partition_reassignments import (
 from .parameters import Topic
 from .records import partitions_of
 
-To: TypeAlias = Annotated[int | None, About("the id of the node; any other if left out")]
+To = Annotated[int | None, About("the id of the node; any other if left out")]
 
 
 async def move_leader(

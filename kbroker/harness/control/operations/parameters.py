@@ -1,6 +1,6 @@
 """The parameters that several operations share."""
 
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final
 
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
@@ -9,20 +9,18 @@ from kbroker.harness.control.targets import Filter, Target, named_kinds
 
 WAIT_MAX_S: Final = 3600
 
-Topic: TypeAlias = Annotated[str, About("the name of the topic")]
-Group: TypeAlias = Annotated[str, About("the id of the group")]
-RuleId: TypeAlias = Annotated[int, About("the id of the rule")]
-Seconds: TypeAlias = Annotated[
-    float, About("how many seconds to wait", maximum=WAIT_MAX_S, is_duration=True)
-]
+Topic = Annotated[str, About("the name of the topic")]
+Group = Annotated[str, About("the id of the group")]
+RuleId = Annotated[int, About("the id of the rule")]
+Seconds = Annotated[float, About("how many seconds to wait", maximum=WAIT_MAX_S, is_duration=True)]
 
-OnlyApi: TypeAlias = Annotated[str | None, About("only this API, such as Produce")]
-OnlyNode: TypeAlias = Annotated[int | None, About("only the node with this id")]
-OnlyTopic: TypeAlias = Annotated[str | None, About("only this topic")]
-OnlyPartition: TypeAlias = Annotated[int | None, About("only this partition")]
-OnlyGroup: TypeAlias = Annotated[str | None, About("only this group")]
-OnlyClient: TypeAlias = Annotated[str | None, About("only clients with this client.id")]
-OnlyTransaction: TypeAlias = Annotated[str | None, About("only this transactional.id")]
+OnlyApi = Annotated[str | None, About("only this API, such as Produce")]
+OnlyNode = Annotated[int | None, About("only the node with this id")]
+OnlyTopic = Annotated[str | None, About("only this topic")]
+OnlyPartition = Annotated[int | None, About("only this partition")]
+OnlyGroup = Annotated[str | None, About("only this group")]
+OnlyClient = Annotated[str | None, About("only clients with this client.id")]
+OnlyTransaction = Annotated[str | None, About("only this transactional.id")]
 
 
 def check_filter(hub: Hub, wanted: Filter) -> None:

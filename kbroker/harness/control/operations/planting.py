@@ -3,8 +3,6 @@
 `seeded/` decides which those are. If a topic conflicts with the seed, no record is written.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from typing import TYPE_CHECKING

@@ -1,7 +1,7 @@
 """Lists, sets and removes the quotas of users and client ids."""
 
 from math import ceil
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final
 
 from kbroker.client.admin.quotas import Entity, alter_quotas, list_quotas
 from kbroker.controller.quota_entities import (
@@ -23,8 +23,8 @@ from .parameters import WAIT_MAX_S
 DEFAULT: Final = "<default>"  # as Kafka's tools print it
 _FIELDS: Final = {"user": USER, "client_id": CLIENT_ID, "ip": IP}
 
-OfUser: TypeAlias = Annotated[str | None, About(f"a user, or {DEFAULT} for each one")]
-OfClient: TypeAlias = Annotated[str | None, About(f"a client.id, or {DEFAULT} for each one")]
+OfUser = Annotated[str | None, About(f"a user, or {DEFAULT} for each one")]
+OfClient = Annotated[str | None, About(f"a client.id, or {DEFAULT} for each one")]
 
 
 async def change(

@@ -6,7 +6,7 @@ their processes. So whatever a broker stores is included, without code for each 
 
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from typing import Annotated, Final, TypeAlias
+from typing import Annotated, Final
 
 from kbroker.client.admin.cluster_state import ElectionType, elect_leaders
 from kbroker.harness.control.calls import Calls
@@ -24,7 +24,7 @@ from .waits import for_isr
 SNAPSHOTS_MAX: Final = 1000
 SNAPSHOT_BYTES_MAX: Final = 1 << 30  # of all together: they are kept in memory
 
-Name: TypeAlias = Annotated[str, About("the name of the snapshot")]
+Name = Annotated[str, About("the name of the snapshot")]
 
 
 async def reset(hub: Hub) -> None:

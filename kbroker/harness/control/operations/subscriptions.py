@@ -3,8 +3,6 @@
 A coordinator forgets a subscription when its member leaves, even if nothing was committed for it.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

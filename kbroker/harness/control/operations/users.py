@@ -1,7 +1,7 @@
 """Lists, sets and removes SCRAM users."""
 
 from functools import partial
-from typing import Annotated, TypeAlias
+from typing import Annotated
 
 from kbroker.client.admin.users import delete_credential, list_credentials, set_credential
 from kbroker.common.security.credentials import ITERATIONS_MIN, SCRAM_BY_NAME
@@ -10,7 +10,7 @@ from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.signatures import About
 
-User: TypeAlias = Annotated[str, About("the name of the user")]
+User = Annotated[str, About("the name of the user")]
 
 
 async def change(hub: Hub, user: User, password: Annotated[str, About("the password")]) -> None:

@@ -1,7 +1,5 @@
 """Chooses the requests at which fault triggers fire. It does no I/O and reads no clock."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Fires triggers at client requests: runs their actions and returns the fault rules to apply."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

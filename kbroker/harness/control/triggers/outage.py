@@ -1,7 +1,5 @@
 """Decides which requests a simulated outage refuses. It does no I/O and reads no clock."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 

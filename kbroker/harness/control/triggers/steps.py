@@ -1,9 +1,7 @@
 """Defines `Trigger`, which selects client requests for faults, and the actions that it can run."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -35,7 +33,7 @@ class Sleep:
     seconds: float
 
 
-Step: TypeAlias = Do | Fence | Sleep
+type Step = Do | Fence | Sleep
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,7 +1,5 @@
 """Builds the client's side of a mechanism from the configuration."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final, NoReturn

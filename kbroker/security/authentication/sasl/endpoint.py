@@ -4,8 +4,6 @@ Redirects are not followed, since they could lead to a URL that is not allowed. 
 was read (CVE-2025-27817).
 """
 
-from __future__ import annotations
-
 import http.client
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Final

@@ -4,11 +4,9 @@ A server's step takes the client's token. A client is a generator that yields it
 the server's. Both raise AuthenticationError when the login fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from kbroker.common.security.principal import Principal
@@ -39,8 +37,8 @@ class Success:
     expires_ms: int | None = None
 
 
-ServerStep: TypeAlias = Callable[[bytes], Challenge | Success]
-ClientExchange: TypeAlias = Generator[bytes, bytes]
+type ServerStep = Callable[[bytes], Challenge | Success]
+type ClientExchange = Generator[bytes, bytes]
 
 
 def escape_name(name: str) -> str:

@@ -4,8 +4,6 @@ The syntax is that of Java's StreamTokenizer as Kafka's JaasConfig and the JDK's
 up. The text holds passwords, so an error gives a position and never quotes it.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Final

@@ -1,7 +1,5 @@
 """Selects the keys of a JWKS (RFC 7517) that may verify a token, and logs why it skips others."""
 
-from __future__ import annotations
-
 import json
 import logging
 from contextlib import suppress

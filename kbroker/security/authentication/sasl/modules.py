@@ -1,7 +1,5 @@
 """Finds the JAAS options of a mechanism, in the order of Kafka's JaasContext."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """SASL OAUTHBEARER (RFC 7628, KIP-255): carries a bearer token to a validator."""
 
-from __future__ import annotations
-
 import json
 import re
 from functools import partial

@@ -1,7 +1,5 @@
 """SASL PLAIN (RFC 4616). The texts of errors are those of Kafka's PlainSaslServer."""
 
-from __future__ import annotations
-
 import hmac
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """SASL SCRAM (RFC 5802), for users and for delegation tokens (KIP-84, KIP-48)."""
 
-from __future__ import annotations
-
 import hmac
 import re
 import secrets

@@ -1,7 +1,5 @@
 """Builds the enabled mechanisms of a listener from the configuration."""
 
-from __future__ import annotations
-
 import logging
 from dataclasses import dataclass
 from functools import partial

@@ -5,8 +5,6 @@ Only public-key algorithms are accepted, so that nobody can sign a token with wh
 publishes.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Any, Final
 

@@ -1,7 +1,5 @@
 """Gets a client's bearer token from a file, or from a provider by the client credentials grant."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from typing import TYPE_CHECKING

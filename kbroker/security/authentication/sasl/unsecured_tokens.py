@@ -4,8 +4,6 @@ The JAAS options are those of Kafka's OAuthBearerUnsecured*CallbackHandler class
 without the extra `security`.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ Its certificates have all the extensions that Python's strict verification asks 
 on the curve P-256, because generating an RSA key would take longer than starting a broker.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final

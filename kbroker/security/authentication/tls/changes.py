@@ -4,8 +4,6 @@ Kafka lets a trust store be removed, tries old stores against new ones only on t
 brokers, and only there notices a certificate that has expired.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from cryptography import x509

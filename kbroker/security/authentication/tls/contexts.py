@@ -1,7 +1,5 @@
 """Builds TLS contexts from Kafka's `ssl.*` keys. Every failure is a ConfigError."""
 
-from __future__ import annotations
-
 import logging
 import re
 import ssl

@@ -3,8 +3,6 @@
 It also takes BER's indefinite lengths and split strings, which some programs write into stores.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:

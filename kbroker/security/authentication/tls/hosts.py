@@ -4,8 +4,6 @@ Source: the JDK's HostnameChecker and NameConstraintsExtension. Unlike `service_
 still falls back on the common name, and many stores rely on that.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from typing import Final

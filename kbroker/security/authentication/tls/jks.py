@@ -4,8 +4,6 @@ A file is a list of entries followed by a SHA-1 checksum that covers the store's
 the JDK's JavaKeyStore and KeyProtector.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import io

@@ -3,8 +3,6 @@
 Source: X500Principal.getName (RFC 2253) and Kafka's SslPrincipalMapper (KIP-371).
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Final

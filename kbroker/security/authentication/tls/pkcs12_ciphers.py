@@ -3,8 +3,6 @@
 `cryptography` does both only while it loads a whole store. A malformed element raises ValueError.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from typing import Final

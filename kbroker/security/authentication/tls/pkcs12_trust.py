@@ -5,8 +5,6 @@ others only complete chains. `cryptography` drops the attributes that tell these
 but one. Source: the JDK's PKCS12KeyStore and TrustStoreUtil.
 """
 
-from __future__ import annotations
-
 import itertools
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The TLS settings of one listener."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 

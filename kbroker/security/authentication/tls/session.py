@@ -4,8 +4,6 @@ pyOpenSSL has its own OpenSSL, so neither the verdict on a peer nor the suites d
 was built.
 """
 
-from __future__ import annotations
-
 import io
 from contextlib import suppress
 from dataclasses import dataclass

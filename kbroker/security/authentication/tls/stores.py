@@ -4,8 +4,6 @@ A store is recognised by its content, because Kafka also reads PKCS12 under the 
 Every failure is a ConfigError that names the key to fix and quotes nothing of the store.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import contextmanager
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Broken is what Java 17 refuses (`jdk.certpath.disabledAlgorithms`). Weak is what only OpenSSL does.
 """
 
-from __future__ import annotations
-
 import logging
 from contextlib import suppress
 from functools import lru_cache

@@ -7,8 +7,6 @@ Every other complaint, and every exception, refuses the peer.
 Source: the JDK's PKIXValidator, EndEntityChecker and NameConstraintsExtension.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 

@@ -1,11 +1,9 @@
 """Routes HTTP requests to the handlers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 from urllib.parse import unquote
 
 from starlette.applications import Starlette
@@ -29,8 +27,8 @@ if TYPE_CHECKING:
     from kbroker.services.registry.store import Store
     from kbroker.services.web.hosts import Hosts
 
-Handler: TypeAlias = Callable[[Call], object]
-Methods: TypeAlias = dict[str, Handler]
+type Handler = Callable[[Call], object]
+type Methods = dict[str, Handler]
 
 BODY_BYTES_MAX: Final = 2 * SCHEMA_BYTES_MAX
 

@@ -1,7 +1,5 @@
 """The checked arguments of a request, and the records that its handler wants stored."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Deletes contexts, subjects and versions. A soft delete keeps the ids readable."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.services.registry.errors import Code, RegistryError

@@ -1,7 +1,5 @@
 """Finds the stored versions that count as the same schema as a given one."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Reads the headers Content-Type and Accept as Jersey does for Confluent's registry."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Lists and gets subjects, versions and schemas."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import kbroker

@@ -1,7 +1,5 @@
 """Registers the schema in a request, looks it up, or checks its compatibility."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

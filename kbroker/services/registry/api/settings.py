@@ -1,7 +1,5 @@
 """Gets, sets and deletes the config and the mode of a context or of a subject."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.services.registry.contracts import check_rules, metadata_from, rule_set_from

@@ -1,7 +1,5 @@
 """Decides about requests that kbroker can serve, but Confluent's registry refuses."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

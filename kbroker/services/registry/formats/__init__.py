@@ -1,10 +1,8 @@
 """Parses schemas together with their references. A format's library is imported at first use."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import islice
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.extras import needs_extra
 from kbroker.services.registry.budget import Budget, TooCostly, pay, within
@@ -18,7 +16,7 @@ from .parsed import Mode
 if TYPE_CHECKING:
     from .parsed import Imports, Parsed
 
-Resolve: TypeAlias = Callable[[Reference], Schema]
+type Resolve = Callable[[Reference], Schema]
 
 REFERENCES_MAX: Final = 200  # direct and indirect
 REFERENCED_LENGTH_MAX: Final = 4 * SCHEMA_BYTES_MAX

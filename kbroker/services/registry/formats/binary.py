@@ -1,7 +1,5 @@
 """Reads the bytes and the zigzag varints of Avro, which also number a Protobuf message."""
 
-from __future__ import annotations
-
 from typing import Final
 
 _LAST_SHIFT: Final = 63  # the tenth byte of a long has one bit

@@ -1,7 +1,5 @@
 """Prints JSON as Jackson does, since clients compare schemas by their text."""
 
-from __future__ import annotations
-
 import json
 import re
 from decimal import Decimal

@@ -1,10 +1,8 @@
 """The error for a value that does not fit its schema, and the place in the value that it names."""
 
-from __future__ import annotations
-
 import json
 from decimal import Decimal
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import cut, suggestion
 from kbroker.services.registry.budget import spend
@@ -14,7 +12,7 @@ if TYPE_CHECKING:
 
 # None for the whole value, or else the parent's path and a name or an index. Unlike a list, this
 # costs the same at any depth.
-Path: TypeAlias = "tuple[Path, str | int] | None"
+type Path = tuple[Path, str | int] | None
 
 SHOWN_MAX: Final = 60
 SUGGESTED_MAX: Final = 1000  # names that are searched for a similar one

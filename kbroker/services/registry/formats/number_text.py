@@ -1,7 +1,5 @@
 """Reads the numbers in a JSON value, which may also be given as strings."""
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from typing import Final

@@ -1,16 +1,14 @@
 """What each format provides."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import IntEnum, auto
-from typing import TYPE_CHECKING, NamedTuple, Protocol, Self, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple, Protocol, Self
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 # The name and text of every referenced schema, each after those that it refers to.
-Imports: TypeAlias = tuple[tuple[str, str], ...]
+type Imports = tuple[tuple[str, str], ...]
 
 
 class Mode(IntEnum):

@@ -1,7 +1,5 @@
 """The console's HTTP application: the static files, and with the token, POST /api/CALL."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Checks a condition on a record's key, its value, a field of either, or a header."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Final
 

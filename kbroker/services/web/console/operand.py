@@ -1,7 +1,5 @@
 """Compares a JSON value with what the user has entered: text, a number, a time or other JSON."""
 
-from __future__ import annotations
-
 import json
 import re
 import struct

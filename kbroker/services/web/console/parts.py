@@ -1,7 +1,5 @@
 """A record's decoded parts, which filters compare and rows show."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio

@@ -1,7 +1,5 @@
 """Converts records to rows of a bounded size, and to the lines of an export."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -3,8 +3,6 @@
 The work depends on the size of the page and on a time limit, and not on the size of the topic.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass
 from functools import partial

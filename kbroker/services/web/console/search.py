@@ -3,8 +3,6 @@
 A search ignores case, the amount of white space, and any white space beside JSON's punctuation.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import unicodedata

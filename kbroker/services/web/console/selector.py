@@ -1,7 +1,5 @@
 """Decodes records, and selects those that match the filter."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """The Python clients. The module's arguments are CLIENT BOOTSTRAP SOURCE TARGET."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

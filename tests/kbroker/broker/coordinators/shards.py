@@ -1,7 +1,5 @@
 """A shard without Trio, and a coordinator over partitions in memory."""
 
-from __future__ import annotations
-
 import random
 import struct
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A real controller on a simulated disk, for the handlers that forward to it."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 

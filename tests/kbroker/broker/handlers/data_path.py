@@ -1,7 +1,5 @@
 """Produce, Fetch, ListOffsets and OffsetForLeaderEpoch over real logs, without a broker around."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Builders for Fetch requests, and accessors for their responses."""
 
-from __future__ import annotations
-
 import inspect
 from typing import TYPE_CHECKING, cast
 

@@ -1,7 +1,5 @@
 """Group handlers over an in-memory coordinator. Messages are encoded and decoded."""
 
-from __future__ import annotations
-
 import inspect
 from importlib import import_module
 from typing import TYPE_CHECKING, Any

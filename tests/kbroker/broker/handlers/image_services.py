@@ -1,7 +1,5 @@
 """Services for the handlers that read the metadata image."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.requests.services import RequestContext

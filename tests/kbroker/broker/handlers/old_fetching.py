@@ -1,7 +1,5 @@
 """Sends Fetch v0-3 to the handler, and decodes the old record formats."""
 
-from __future__ import annotations
-
 import inspect
 
 from kbroker.broker.handlers import fetch

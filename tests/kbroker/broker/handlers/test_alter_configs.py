@@ -1,7 +1,5 @@
 """AlterConfigs: validation on the broker, and forwarding to the controller."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.handlers import alter_configs

@@ -1,7 +1,5 @@
 """Reassignments with a real controller. tests/controller/state covers its decisions."""
 
-from __future__ import annotations
-
 from kbroker.broker.handlers import alter_partition_reassignments, list_partition_reassignments
 from kbroker.compat.kit import request_for
 from kbroker.wire.api_keys import ApiKey

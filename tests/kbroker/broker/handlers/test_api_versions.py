@@ -1,7 +1,5 @@
 """ApiVersions: validation of the client's software name, cluster id and node id."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.handlers import api_versions

@@ -1,7 +1,5 @@
 """CreatePartitions over the controller."""
 
-from __future__ import annotations
-
 from kbroker.broker.handlers import create_partitions, create_topics
 from kbroker.compat.kit import request_for
 from kbroker.wire.api_keys import ApiKey

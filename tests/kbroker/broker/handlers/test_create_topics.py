@@ -1,7 +1,5 @@
 """CreateTopics with a real controller."""
 
-from __future__ import annotations
-
 from kbroker.broker.handlers import create_topics
 from kbroker.compat.kit import request_for
 from kbroker.wire.api_keys import ApiKey

@@ -1,7 +1,5 @@
 """DeleteRecords: the new log start offset, errors, and waiting for followers."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

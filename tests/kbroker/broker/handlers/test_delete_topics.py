@@ -1,7 +1,5 @@
 """DeleteTopics over the controller."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.handlers import create_topics, delete_topics

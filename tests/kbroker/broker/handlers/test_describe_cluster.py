@@ -1,7 +1,5 @@
 """DescribeCluster: brokers, the controller, and fenced brokers on request."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.handlers import describe_cluster

@@ -1,7 +1,5 @@
 """DescribeConfigs: resources, errors, optional fields, and hidden values."""
 
-from __future__ import annotations
-
 import logging
 
 import pytest

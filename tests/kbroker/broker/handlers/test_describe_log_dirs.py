@@ -1,7 +1,5 @@
 """DescribeLogDirs: the partitions of a log directory, and its disk space."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

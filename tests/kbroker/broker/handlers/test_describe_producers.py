@@ -1,7 +1,5 @@
 """DescribeProducers: the producer state of a partition."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """DescribeQuorum with a single voter."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.handlers import describe_quorum

@@ -1,7 +1,5 @@
 """DescribeTopicPartitions: pages of topics in order of their names."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.handlers import describe_topic_partitions

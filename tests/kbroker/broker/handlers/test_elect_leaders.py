@@ -1,7 +1,5 @@
 """ElectLeaders with a real controller. tests/controller/state covers its decisions."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.handlers import elect_leaders

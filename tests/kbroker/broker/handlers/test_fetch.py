@@ -1,7 +1,5 @@
 """Fetch: whole batches, size limits, sessions, and errors."""
 
-from __future__ import annotations
-
 import gc
 import random
 from typing import TYPE_CHECKING

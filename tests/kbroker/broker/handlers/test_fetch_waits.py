@@ -1,7 +1,5 @@
 """How long a fetch waits for more: long polls."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

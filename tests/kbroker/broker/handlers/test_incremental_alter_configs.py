@@ -1,7 +1,5 @@
 """IncrementalAlterConfigs: validation on the broker, and forwarding to the controller."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING
 

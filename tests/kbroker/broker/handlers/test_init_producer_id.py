@@ -1,7 +1,5 @@
 """InitProducerId: validation of the producer id and epoch."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.wire.errors import ErrorCode

@@ -1,7 +1,5 @@
 """ListConfigResources: the resources of each type."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.handlers import list_config_resources

@@ -1,7 +1,5 @@
 """ListOffsets and OffsetForLeaderEpoch."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

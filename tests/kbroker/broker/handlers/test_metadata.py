@@ -1,7 +1,5 @@
 """Metadata, with the same responses as KafkaApis and KRaftMetadataCache."""
 
-from __future__ import annotations
-
 import inspect
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Fetch v0-3 of release 3.9: records are converted to formats 0 and 1."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

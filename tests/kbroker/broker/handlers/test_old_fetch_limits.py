@@ -1,7 +1,5 @@
 """The limits on the work and the memory of record conversion."""
 
-from __future__ import annotations
-
 import gc
 import gzip
 import tracemalloc

@@ -1,7 +1,5 @@
 """Produce v0-2: records of formats 0 and 1 are checked, and stored in format 2."""
 
-from __future__ import annotations
-
 import inspect
 import random
 from itertools import pairwise

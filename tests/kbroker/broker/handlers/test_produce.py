@@ -1,7 +1,5 @@
 """Produce: offsets, validation, acks, and errors."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Awaitable
 from typing import TYPE_CHECKING

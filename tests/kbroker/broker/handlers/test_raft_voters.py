@@ -1,7 +1,5 @@
 """AddRaftVoter and RemoveRaftVoter on a single node, at kraft.version 0 and 1."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """The broker logs why it refused a batch, since many clients show only the error code."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

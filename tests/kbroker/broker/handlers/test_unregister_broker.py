@@ -1,7 +1,5 @@
 """UnregisterBroker, and its effect on the broker's partitions."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.handlers import unregister_broker

@@ -1,7 +1,5 @@
 """A controller is removed through any broker, if the release has the API."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.apis import apis_of

@@ -1,7 +1,5 @@
 """UpdateFeatures on a running broker."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

@@ -1,7 +1,5 @@
 """How a broker reports the log directories of its replicas to the controller."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import trio

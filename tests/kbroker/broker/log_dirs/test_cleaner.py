@@ -1,7 +1,5 @@
 """Compaction on a whole broker."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Compaction of a log with an open transaction."""
 
-from __future__ import annotations
-
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.record.batch import records
 from kbroker.storage.record.builder import NewRecord, build_batch

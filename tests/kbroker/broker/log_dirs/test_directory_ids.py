@@ -1,7 +1,5 @@
 """Directories of Kafka before 3.7, which have no directory.id: they get one and keep it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

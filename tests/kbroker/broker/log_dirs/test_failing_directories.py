@@ -1,7 +1,5 @@
 """A log directory fails: its partitions go offline, and the others stay online."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

@@ -1,7 +1,5 @@
 """Health checks of log directories, which take failed ones offline."""
 
-from __future__ import annotations
-
 import errno
 import random
 

@@ -1,7 +1,5 @@
 """A full log directory rejects writes until disk space is freed."""
 
-from __future__ import annotations
-
 import errno
 import random
 

@@ -1,7 +1,5 @@
 """A broker with several log directories: partition placement, and invalid setups."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.node.errors import StartupError

@@ -1,7 +1,5 @@
 """Periodic log maintenance: retention, removal of deleted files, flushes, and checkpoints."""
 
-from __future__ import annotations
-
 import errno
 import random
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Moves between log directories: throttling, cancellation, and reports to the controller."""
 
-from __future__ import annotations
-
 import errno
 import random
 import threading

@@ -1,7 +1,5 @@
 """Partitions of a whole broker move to another directory, while they are used and over crashes."""
 
-from __future__ import annotations
-
 import os
 import random
 

@@ -1,7 +1,5 @@
 """The log store: clean shutdown, file descriptors, and stray partitions."""
 
-from __future__ import annotations
-
 import errno
 import random
 

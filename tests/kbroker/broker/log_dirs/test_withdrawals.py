@@ -1,7 +1,5 @@
 """Replicas on a full disk that are reported as lost, so that others replace them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A broker with two log directories on separate disks, and requests for testing it."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The files of the metadata log, and their recovery at startup."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

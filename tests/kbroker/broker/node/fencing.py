@@ -1,7 +1,5 @@
 """Fences several busy transactional producers at once, as Kafka Connect does, on any broker."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Functions for tests of replicated topics: direct requests to a node, and checks of its log."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 

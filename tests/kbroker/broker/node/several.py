@@ -1,7 +1,5 @@
 """Settings for clusters of combined nodes, and for one controller with separate brokers."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.client.admin import cluster_state

@@ -1,7 +1,5 @@
 """Begins, ends and reads a transaction whose partitions its coordinator does not lead."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

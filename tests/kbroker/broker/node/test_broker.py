@@ -1,7 +1,5 @@
 """A whole broker: restarts, crashes, disk errors, and shutdown."""
 
-from __future__ import annotations
-
 import gc
 import os
 import random

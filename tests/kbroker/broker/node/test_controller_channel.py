@@ -1,7 +1,5 @@
 """Forwarding of requests to a controller that dies or is replaced."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, cast

@@ -1,7 +1,5 @@
 """Admin requests at a controller's listener, and their effect on a separate broker."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from typing import TYPE_CHECKING, Any
 

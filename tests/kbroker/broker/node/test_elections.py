@@ -1,7 +1,5 @@
 """Requested and automatic leader elections on a simulated cluster."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Envelopes (KIP-590): the client requests that a controller accepts from a broker."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -4,8 +4,6 @@ Every acknowledged record ends up once on every replica, and no consumer sees a 
 lost.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from itertools import permutations

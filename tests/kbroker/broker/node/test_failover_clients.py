@@ -1,7 +1,5 @@
 """Clients notice only a short pause when leaders change."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

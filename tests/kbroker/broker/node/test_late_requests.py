@@ -1,7 +1,5 @@
 """Requests between nodes that arrive late, or twice, or after their sender has died."""
 
-from __future__ import annotations
-
 from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """The log lines about leader changes and their causes."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Transaction markers that are pending while a partition or its coordinator changes leader."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

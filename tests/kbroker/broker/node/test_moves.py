@@ -1,7 +1,5 @@
 """Reassignments between nodes, and moves between the log directories of a node."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

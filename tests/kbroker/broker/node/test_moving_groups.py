@@ -1,7 +1,5 @@
 """Groups keep their members and offsets when their coordinator moves to another node."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 

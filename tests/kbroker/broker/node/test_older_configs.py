@@ -1,7 +1,5 @@
 """Configs and features of a broker that responds as 3.9, and of 4.4 on its data."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.node.errors import StartupError

@@ -1,7 +1,5 @@
 """Simulated clusters that respond as 3.9, and their upgrade to 4.4."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 

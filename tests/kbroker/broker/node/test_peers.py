@@ -1,7 +1,5 @@
 """The connections of a node to the others of its quorum."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """How metadata changes are applied to the broker's partitions and groups."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

@@ -1,7 +1,5 @@
 """The Raft settings and controller endpoints that come from the broker config."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

@@ -1,7 +1,5 @@
 """Broker registration, heartbeats, and controlled shutdown."""
 
-from __future__ import annotations
-
 import random
 import socket
 import threading

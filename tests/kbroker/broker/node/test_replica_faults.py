@@ -1,7 +1,5 @@
 """A failing replica leaves the ISR and later recovers, while the others keep serving."""
 
-from __future__ import annotations
-
 from itertools import permutations
 from typing import TYPE_CHECKING
 

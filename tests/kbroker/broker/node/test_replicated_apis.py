@@ -1,7 +1,5 @@
 """Client APIs on replicated partitions."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Transactions whose coordinator and partition leaders are on different nodes, which may fail."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Replication on a simulated cluster: acknowledged records stay, and all logs converge."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

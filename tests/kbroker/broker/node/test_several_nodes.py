@@ -1,7 +1,5 @@
 """Several nodes with one quorum: controller election and failover."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 The nodes are both controllers and brokers.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

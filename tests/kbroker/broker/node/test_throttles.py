@@ -1,7 +1,5 @@
 """Replication throttles: lagging replicas are limited, and in-sync replicas are not."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -1,7 +1,5 @@
 """Transactions on a whole broker: timeouts, expiry, and restarts."""
 
-from __future__ import annotations
-
 import errno
 from typing import TYPE_CHECKING
 

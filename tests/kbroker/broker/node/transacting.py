@@ -1,7 +1,5 @@
 """Settings and functions for the tests of transactions on several nodes."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 

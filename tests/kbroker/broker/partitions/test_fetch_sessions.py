@@ -1,7 +1,5 @@
 """Fetch sessions (KIP-227): epochs, added and forgotten partitions, and eviction."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Background log flushes: their effect on the high watermark, and their failures."""
 
-from __future__ import annotations
-
 import errno
 import math
 from functools import partial

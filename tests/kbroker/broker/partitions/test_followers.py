@@ -1,7 +1,5 @@
 """A leader's view of its followers: the ISR, the committed offset, and proposed ISR changes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A local replica: its high watermark, leader epochs, and file descriptors."""
 
-from __future__ import annotations
-
 import errno
 from typing import TYPE_CHECKING
 

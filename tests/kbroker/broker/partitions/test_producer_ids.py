@@ -1,7 +1,5 @@
 """Producer ids from the controller's blocks."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import pytest

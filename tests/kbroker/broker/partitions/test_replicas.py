@@ -5,8 +5,6 @@ Hypothesis delays, drops and repeats requests, and lets brokers lag behind the m
 followers' steps between two requests follow `replication/fetcher.py`.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from typing import TYPE_CHECKING, ClassVar

@@ -1,7 +1,5 @@
 """Which replicas a throttle covers, and what its rate is."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """The wait of a write belongs to the leadership in which the write was made."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

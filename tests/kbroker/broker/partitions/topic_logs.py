@@ -1,7 +1,5 @@
 """The logs of a broker with one topic, with their flusher, publisher and maintenance."""
 
-from __future__ import annotations
-
 import random
 from typing import TYPE_CHECKING
 

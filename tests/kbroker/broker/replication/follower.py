@@ -1,7 +1,5 @@
 """A real follower on a simulated disk, and the fetch results that a fake leader gives it."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from itertools import cycle
 from typing import TYPE_CHECKING

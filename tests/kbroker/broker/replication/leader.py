@@ -1,7 +1,5 @@
 """A fake leader with scripted responses, for real fetchers."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import trio

@@ -1,7 +1,5 @@
 """Diverged logs converge after any history of elections (KIP-101, KIP-279)."""
 
-from __future__ import annotations
-
 import random
 from itertools import takewhile
 

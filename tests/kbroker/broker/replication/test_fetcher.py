@@ -1,7 +1,5 @@
 """A follower fetches and appends, and a fault of one partition does not delay the others."""
 
-from __future__ import annotations
-
 import pytest
 import trio
 import trio.lowlevel

@@ -1,7 +1,5 @@
 """A follower truncates or starts over, also on a full disk and while the leader changes."""
 
-from __future__ import annotations
-
 import errno
 import threading
 from typing import TYPE_CHECKING

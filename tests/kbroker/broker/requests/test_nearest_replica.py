@@ -1,7 +1,5 @@
 """The preferred read replica that a leader gives to consumers (KIP-392)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

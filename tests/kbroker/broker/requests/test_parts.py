@@ -1,7 +1,5 @@
 """Functions shared by the handlers of requests with several topics or partitions."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.requests.parts import NAME, TOPIC_ID, each_once, filled

@@ -1,7 +1,5 @@
 """The connection creation rate limit."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.requests.rates import SampledRate

@@ -1,7 +1,5 @@
 """One server connection with handlers that a test can block and release."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

@@ -1,7 +1,5 @@
 """A server on a network in memory, and its clients."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The pool of receive buffers."""
 
-from __future__ import annotations
-
 from kbroker.broker.server.buffers import (
     LENT_BUFFERS_MAX,
     POOLED_BUFFER_BYTES,

@@ -1,7 +1,5 @@
 """A server connection: whole frames, responses in request order, bounds, and a clean close."""
 
-from __future__ import annotations
-
 import struct
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """When the heap is trimmed to return memory to the OS."""
 
-from __future__ import annotations
-
 import platform
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Host names in `max.connections.per.ip.overrides`, while their lookups are slow."""
 
-from __future__ import annotations
-
 import math
 import queue
 from functools import partial

@@ -1,7 +1,5 @@
 """Notification of readers when their sockets are readable, on real sockets."""
 
-from __future__ import annotations
-
 import select
 import selectors
 from contextlib import ExitStack, closing

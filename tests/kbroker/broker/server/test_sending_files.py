@@ -1,7 +1,5 @@
 """A connection sends fetched records from their file, and never waits for the disk itself."""
 
-from __future__ import annotations
-
 import threading
 from random import Random
 from typing import TYPE_CHECKING, cast

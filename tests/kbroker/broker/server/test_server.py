@@ -1,7 +1,5 @@
 """Connection limits and idle timeouts."""
 
-from __future__ import annotations
-
 import errno
 import logging
 import os

@@ -1,7 +1,5 @@
 """The pool of reusable worker tasks."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

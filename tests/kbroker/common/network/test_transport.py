@@ -1,7 +1,5 @@
 """Listeners and connections on real sockets."""
 
-from __future__ import annotations
-
 import errno
 import gc
 import socket

@@ -1,7 +1,5 @@
 """Limits on array lengths and tagged fields in a request, for each release."""
 
-from __future__ import annotations
-
 import struct
 
 import pytest

@@ -1,7 +1,5 @@
 """The APIs, feature levels, limits and errors of each supported Kafka release."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.common.releases.release import (

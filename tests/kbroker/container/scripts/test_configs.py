@@ -1,7 +1,5 @@
 """The requests of kafka-configs."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.client.admin.topics import delete_topic

@@ -1,7 +1,5 @@
 """The tables of kafka-consumer-groups --describe."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """Settings from environment variables, and values from config providers."""
 
-from __future__ import annotations
-
 import ntpath
 import os
 import re

@@ -1,7 +1,5 @@
 """Certificates and trust stores with the verdicts of Java 17, which `compat/` asks Java for."""
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import dataclass
 from datetime import UTC, datetime

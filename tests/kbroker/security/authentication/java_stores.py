@@ -4,8 +4,6 @@
 keytool's stores with every cipher.
 """
 
-from __future__ import annotations
-
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import pkcs12
 

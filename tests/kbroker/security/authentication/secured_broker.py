@@ -1,7 +1,5 @@
 """Certificates, settings and a simulated broker for the tests of authentication."""
 
-from __future__ import annotations
-
 import json
 from contextlib import asynccontextmanager
 from functools import cache

@@ -1,7 +1,5 @@
 """Which certificates are trusted, in handshakes between two of kbroker's contexts."""
 
-from __future__ import annotations
-
 import _ssl
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """Dynamic changes of key stores and trust stores, and the starts that follow them."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest

@@ -1,7 +1,5 @@
 """Simulated nodes that authenticate with each other."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 import pytest

@@ -1,7 +1,5 @@
 """Signed bearer tokens, and the URLs of an identity provider."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import threading

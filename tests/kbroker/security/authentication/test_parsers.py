@@ -1,7 +1,5 @@
 """The parsers of JAAS, SASL messages and principal rules: examples, and mutated input."""
 
-from __future__ import annotations
-
 import random
 from base64 import b64decode
 from functools import partial

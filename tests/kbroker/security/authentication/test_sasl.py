@@ -1,7 +1,5 @@
 """SASL sessions on a simulated broker. `compat/security` compares the frames with Kafka's."""
 
-from __future__ import annotations
-
 import hmac
 import tracemalloc
 from base64 import b64decode, b64encode

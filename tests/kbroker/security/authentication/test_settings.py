@@ -1,7 +1,5 @@
 """Stores, JAAS files and the image's variables. A wrong setting ends the start."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import traceback

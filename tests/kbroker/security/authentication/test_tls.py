@@ -1,7 +1,5 @@
 """TLS on a simulated broker: transport, client certificates and new stores."""
 
-from __future__ import annotations
-
 import os
 import random
 

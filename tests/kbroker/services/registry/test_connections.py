@@ -1,7 +1,5 @@
 """The connections of a client of a remote registry."""
 
-from __future__ import annotations
-
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 

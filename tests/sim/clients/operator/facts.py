@@ -1,7 +1,5 @@
 """What an operator knows of the things that it has changed, and how it sends a change."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 

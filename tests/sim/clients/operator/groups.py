@@ -1,7 +1,5 @@
 """Changes of groups: their offsets are set and deleted, and their protocol is converted."""
 
-from __future__ import annotations
-
 from itertools import count
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Runs the operator's changes at random, and checks in the end that the acknowledged ones hold."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import trio

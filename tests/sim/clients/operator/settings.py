@@ -1,7 +1,5 @@
 """Changes of the cluster's own metadata: features, quotas, users and ACLs."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.client.admin import acls, cluster_state, quotas, users

@@ -1,7 +1,5 @@
 """Changes of topics and their replicas. The model of the disks checks what they do to records."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Creates groups and member sessions whose deadlines belong to their shard."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.deadlines import JoinDue, SessionDue, SyncDue

@@ -2,8 +2,6 @@
 ClassicGroup).
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter, OrderedDict
 from enum import Enum

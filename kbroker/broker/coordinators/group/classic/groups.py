@@ -1,7 +1,5 @@
 """The classic groups of one shard, with the rules that decide about them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.coordinators.group.deadlines import JoinDue, SessionDue, SyncDue

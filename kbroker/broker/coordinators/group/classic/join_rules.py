@@ -4,8 +4,6 @@ v4 asks a new dynamic member to come back with its id (KIP-394) - v5 static memb
 lets a static leader skip the assignment it already has (KIP-814).
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

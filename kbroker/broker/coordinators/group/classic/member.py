@@ -1,7 +1,5 @@
 """One member of a classic group."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

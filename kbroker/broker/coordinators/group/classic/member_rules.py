@@ -1,7 +1,5 @@
 """SyncGroup, Heartbeat and LeaveGroup for classic groups."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Any
 

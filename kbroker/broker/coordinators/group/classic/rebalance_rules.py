@@ -5,8 +5,6 @@ PREPARING_REBALANCE collects JoinGroups until everybody is there or time is over
 COMPLETING_REBALANCE waits for the leader's assignment; STABLE comes when that is in the log.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Any, Final
 

@@ -1,7 +1,5 @@
 """The follow-ups of group decisions, which are processed once their records are committed."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

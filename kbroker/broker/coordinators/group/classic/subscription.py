@@ -1,7 +1,5 @@
 """Parses a consumer's protocol metadata (Kafka's ConsumerProtocolSubscription)."""
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import Final
 

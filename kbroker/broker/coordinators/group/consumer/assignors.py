@@ -4,8 +4,6 @@ Both take the members by id and the partition counts by topic id. They give each
 subscribed topic to exactly one of its subscribers. Racks play no part, as in Kafka.
 """
 
-from __future__ import annotations
-
 from heapq import heapify, heappop, heapreplace
 from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple

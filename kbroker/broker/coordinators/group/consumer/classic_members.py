@@ -4,8 +4,6 @@ JoinGroup does the work of a full heartbeat, SyncGroup returns the assignment, a
 tells the member to join again when its assignment can advance. The generation is the member epoch.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.group.classic.join_rules import VERSION_WITH_REQUIRED_ID

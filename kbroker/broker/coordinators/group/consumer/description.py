@@ -1,7 +1,5 @@
 """A consumer group as ConsumerGroupDescribe reports it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.wire.messages import consumer_group_describe as wire

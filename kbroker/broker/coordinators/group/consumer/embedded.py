@@ -3,8 +3,6 @@
 Each is a version as an int16, followed by a message. Later versions only append fields.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire import codec

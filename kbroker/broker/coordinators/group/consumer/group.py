@@ -1,7 +1,5 @@
 """The records of a consumer group, and the indexes over them (Kafka's ConsumerGroup)."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 

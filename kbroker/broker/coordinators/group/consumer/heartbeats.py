@@ -1,7 +1,5 @@
 """Converts between the fields of ConsumerGroupHeartbeat and the records of a member."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.modern.group import replaced

@@ -4,8 +4,6 @@ group.consumer.migration.policy says which directions are allowed. The generatio
 group and the epoch of the consumer group continue each other.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING
 

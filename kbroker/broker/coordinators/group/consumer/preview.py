@@ -1,7 +1,5 @@
 """Where the preview of the consumer protocol (Kafka 3.9) differs from the finished one."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING
 

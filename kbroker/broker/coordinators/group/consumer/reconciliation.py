@@ -4,8 +4,6 @@ A member first revokes what it loses, in its old epoch. Then it gets the new epo
 partition as soon as no other member owns it. So a partition never has two owners.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from .group import Current, MemberState, partitions_of, read_epochs, stored_epochs

@@ -3,8 +3,6 @@
 A heartbeat matches at most one expression, its member's own, against the topics.
 """
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

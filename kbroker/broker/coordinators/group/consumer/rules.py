@@ -1,7 +1,5 @@
 """ConsumerGroupHeartbeat, and the checks of offset requests by member epoch (KIP-848)."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Chooses a group's assignor, and computes the target assignment with it."""
 
-from __future__ import annotations
-
 import logging
 from functools import cache
 from typing import TYPE_CHECKING, Final

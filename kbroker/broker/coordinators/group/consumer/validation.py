@@ -1,7 +1,5 @@
 """The checks of a ConsumerGroupHeartbeat that need no group, with Kafka's messages."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.group.modern.group import (

@@ -1,7 +1,5 @@
 """The result of a decision about one modern group, which can read its own writes."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Self
 
 from kbroker.broker.coordinators.group.classic.result import OnCommit

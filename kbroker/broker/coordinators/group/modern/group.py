@@ -4,8 +4,6 @@ Values are Kafka's own record classes and are never modified in place. The state
 the order in which different keys are replayed, so any compacted log gives the same group.
 """
 
-from __future__ import annotations
-
 from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple, Protocol
 

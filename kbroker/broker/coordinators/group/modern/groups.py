@@ -1,7 +1,5 @@
 """The modern groups of one shard, as of the latest record and as of the last committed one."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.coordinators.runtime.replaced import Replaced

@@ -3,8 +3,6 @@
 The functions raise RequestError with Kafka's codes and messages.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.wire.errors import ErrorCode, RequestError

@@ -1,7 +1,5 @@
 """Checks offset requests by member epoch. Each function returns NONE or the error to respond."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.wire.errors import ErrorCode

@@ -4,8 +4,6 @@ The group epoch rises when members, subscriptions or topics change. A later hear
 target assignment of that epoch. Each member then moves to its target with its own heartbeats.
 """
 
-from __future__ import annotations
-
 import logging
 from abc import ABC, abstractmethod
 from functools import cache

@@ -1,7 +1,5 @@
 """Refuses a heartbeat that is too large to be stored, before any work that grows with its size."""
 
-from __future__ import annotations
-
 from itertools import accumulate
 from typing import TYPE_CHECKING, Final
 

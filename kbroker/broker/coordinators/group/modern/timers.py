@@ -1,7 +1,5 @@
 """The timers of the modern groups of one shard. They are not in the log, and restart on a load."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.group.deadlines import SessionDue, TimerDue

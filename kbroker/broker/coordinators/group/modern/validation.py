@@ -1,7 +1,5 @@
 """The checks that the heartbeats of consumer and streams groups have in common."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.wire.errors import ErrorCode, RequestError

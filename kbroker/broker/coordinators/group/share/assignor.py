@@ -4,8 +4,6 @@ Every partition gets a member and every member a partition. With more members th
 partition is shared by about equally many. Members keep what they have where the balance allows.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import TYPE_CHECKING, Final
 

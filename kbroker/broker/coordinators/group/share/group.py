@@ -1,7 +1,5 @@
 """The records of a share group, and the indexes over them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.group.modern.group import Kinds, ModernGroup, count

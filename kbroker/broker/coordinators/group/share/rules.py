@@ -3,8 +3,6 @@
 Members share partitions, so nothing is revoked: a member gets its target with its next heartbeat.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.modern.change import Change

@@ -4,8 +4,6 @@ Each change has three steps: record the intention here, ask the share coordinato
 outcome here. After a crash in between, the intention shows what may need to be repeated or deleted.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.broker.coordinators.group.records import WHOLE_GROUP

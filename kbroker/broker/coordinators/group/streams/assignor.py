@@ -5,8 +5,6 @@
 3. A task stays where it is, or else goes to a member that has its state.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Builds a group's entry in the response to StreamsGroupDescribe."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire.messages import streams_group_describe as wire

@@ -1,7 +1,5 @@
 """Lists the partitions behind each member's `application.server`, for interactive queries."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire.messages.streams_group_heartbeat import (

@@ -1,7 +1,5 @@
 """The records of a streams group, the indexes over them, and its state outside the log."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """The steps of one heartbeat of a member that joins a streams group or stays in it."""
 
-from __future__ import annotations
-
 from collections import ChainMap
 from typing import TYPE_CHECKING, Final
 

@@ -4,8 +4,6 @@ The partition counts must be those that Kafka derives, because either broker may
 topics that the other has created.
 """
 
-from __future__ import annotations
-
 from collections import ChainMap
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final

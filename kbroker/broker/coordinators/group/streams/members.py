@@ -1,7 +1,5 @@
 """Applies a heartbeat to the facts about its member. A null field means "unchanged"."""
 
-from __future__ import annotations
-
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 

@@ -5,8 +5,6 @@ active when nobody else runs it. The threads of a process share a state director
 also waits while another one in its process has the task in any role.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.group.modern.group import JOIN_EPOCH, STATIC_LEAVE_EPOCH, replaced

@@ -1,7 +1,5 @@
 """The decisions about streams groups: heartbeats, departures, timers and offset requests."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.coordinators.group.modern import membership, offset_checks

@@ -1,7 +1,5 @@
 """The settings that only streams groups have: a group's own values over the broker's."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.config import GroupConfig

@@ -1,7 +1,5 @@
 """The conditions that a successful heartbeat reports to a member."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from kbroker.wire.messages.streams_group_heartbeat import Status

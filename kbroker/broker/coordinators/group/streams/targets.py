@@ -1,7 +1,5 @@
 """Runs the assignor for a group and writes the target assignments that have changed."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Tasks as plain values, and their conversion from and to the lists of messages and records."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from operator import itemgetter
 from typing import TYPE_CHECKING, NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """Reads a topology: the topics that it names, and the form in which it is stored."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from kbroker.wire.errors import ErrorCode, RequestError

@@ -1,7 +1,5 @@
 """The checks of a StreamsGroupHeartbeat that need no group. They raise RequestError."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import chain
 from typing import TYPE_CHECKING, Final

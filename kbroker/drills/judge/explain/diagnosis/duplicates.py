@@ -1,7 +1,5 @@
 """Names the mistake behind a duplicated result, or a total that is too high."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final

@@ -4,8 +4,6 @@ The diagnosis says "may be" if requests do not show the library's version, or if
 service could look the same.
 """
 
-from __future__ import annotations
-
 import re
 from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, Final

@@ -1,7 +1,5 @@
 """Names the mistake behind a lost result."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.events.trace import EVER, Trace

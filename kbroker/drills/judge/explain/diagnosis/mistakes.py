@@ -1,7 +1,5 @@
 """Defines `Mistake`, a diagnosed bug in a service, and the ones that several diagnoses share."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.events.trace import EVER

@@ -1,7 +1,5 @@
 """Names the mistake behind results that are out of order."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 

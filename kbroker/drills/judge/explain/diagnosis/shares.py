@@ -1,7 +1,5 @@
 """Names the mistakes of a service in a share group, which acknowledges records one by one."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.events.trace import EVER

@@ -1,7 +1,5 @@
 """Names the mistake by which a consumer has resumed beyond records that it never handled."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from .mistakes import UNKNOWN, Mistake, failed_offset_fetch, fix_for, fix_of_no_commits, new_group

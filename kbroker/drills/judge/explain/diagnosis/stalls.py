@@ -1,7 +1,5 @@
 """Names the mistake behind a service that makes no progress, or no longer commits."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.faults.events import Committed, ProcessChange

@@ -5,8 +5,6 @@ the responses in order, and the rules rely on that too. The connections bound th
 requests (`owed_responses.py`).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from functools import partial
 from typing import TYPE_CHECKING, Any

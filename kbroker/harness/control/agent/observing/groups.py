@@ -4,8 +4,6 @@ Partition owners and previous offsets come from the coordinator's own state, so 
 a move of the coordinator, a snapshot restore, or a change by an administrator.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.broker.coordinators.group.classic.group import GroupState

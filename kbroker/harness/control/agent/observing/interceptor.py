@@ -4,8 +4,6 @@ If a `Watch` raises, its API is no longer observed, and the request is served as
 checker.
 """
 
-from __future__ import annotations
-
 import logging
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """Answers the checker's queries about the logs of the partitions that a broker leads."""
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 

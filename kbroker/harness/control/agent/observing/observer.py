@@ -1,7 +1,5 @@
 """Buffers one broker's events for the checker, and answers its queries about partition logs."""
 
-from __future__ import annotations
-
 import logging
 from collections import deque
 from typing import TYPE_CHECKING, Any, Final

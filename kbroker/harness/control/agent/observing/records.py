@@ -1,7 +1,5 @@
 """Turns the requests that write and read records into events for the checker."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final

@@ -1,8 +1,6 @@
 """The base class that turns one request into checker events, and helpers to see how it ends."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 import trio
 
@@ -26,7 +24,7 @@ if TYPE_CHECKING:
     from .observer import Observer
 
 # Takes the response, or else the name of an error or LOST. Both are None after acks=0.
-Ended: TypeAlias = "Callable[[Any, str | None], None]"
+type Ended = Callable[[Any, str | None], None]
 _FENCED: Final = {ErrorCode.PRODUCER_FENCED.name, ErrorCode.INVALID_PRODUCER_EPOCH.name}
 
 

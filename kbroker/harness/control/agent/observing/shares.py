@@ -4,8 +4,6 @@ No rule of the checker uses these events. Start offsets come from the leader's o
 DescribeShareGroupOffsets reports the stored ones, which lag behind by one write.
 """
 
-from __future__ import annotations
-
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 

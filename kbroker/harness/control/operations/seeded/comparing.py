@@ -4,8 +4,6 @@ The topic's note says what earlier starts have written. Its records are read onl
 cannot tell: after an interrupted start, and for records that may have been exported from it.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from dataclasses import dataclass

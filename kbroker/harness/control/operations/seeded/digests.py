@@ -5,8 +5,6 @@ records at the end of each partition, and not of the file. Data directories hold
 the text that they are made of must not change.
 """
 
-from __future__ import annotations
-
 import hashlib
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Looks for records of a seed in a topic."""
 
-from __future__ import annotations
-
 from collections import deque
 from itertools import product
 from typing import TYPE_CHECKING, NamedTuple

@@ -4,8 +4,6 @@ Each node whose data outlives it keeps them in a file. Nodes that are started on
 through a topic, and take turns.
 """
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 The names of the fields are those of that release, and must not follow the format.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from typing import TYPE_CHECKING, Final

@@ -9,8 +9,6 @@ The only broker of a cluster takes a turn too, since others may be about to join
 by the end, it deletes the topic. One that joins later finds the seed's records in their topics.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

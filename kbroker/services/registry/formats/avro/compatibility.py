@@ -1,7 +1,5 @@
 """Decides whether an Avro reader can read a writer's data, as Java's `SchemaCompatibility` does."""
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 

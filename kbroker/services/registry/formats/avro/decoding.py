@@ -4,8 +4,6 @@ Four bytes announce a million nulls, so each value is counted, and each name tha
 readers of `avro` and `fastavro` cannot be given a budget.
 """
 
-from __future__ import annotations
-
 import math
 from decimal import Decimal
 from typing import TYPE_CHECKING, Final

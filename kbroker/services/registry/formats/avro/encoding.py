@@ -12,8 +12,6 @@ number: 0.50 at scale 2 is "2". So by default a plain string is read as text, on
 branch as bytes, and one that could be misread is refused. A JSON number is always a number.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Refuses a schema that no finite value fits, such as a record that must contain itself."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import TYPE_CHECKING
 

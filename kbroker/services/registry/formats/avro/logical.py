@@ -1,7 +1,5 @@
 """Converts between JSON values and what Avro stores for its logical types, without rounding."""
 
-from __future__ import annotations
-
 import math
 import re
 import struct

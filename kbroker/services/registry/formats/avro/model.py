@@ -3,8 +3,6 @@
 Avro's Python library has other rules for names, defaults and references to named types.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Avro. Schemas follow the rules of Apache Avro for Java."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Self
 
 from kbroker.services.registry.formats.parsed import Mode, Payload, Variant

@@ -1,7 +1,5 @@
 """Prints an Avro type as Java's `Schema.toString` does, which is Confluent's canonical text."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.services.registry.budget import spend

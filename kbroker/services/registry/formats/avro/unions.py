@@ -1,7 +1,5 @@
 """Chooses the branch of an Avro union for a JSON value, which does not name its type."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from types import NoneType
 from typing import TYPE_CHECKING, Final

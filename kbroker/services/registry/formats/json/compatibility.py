@@ -5,12 +5,10 @@ no document, such as anyOf to oneOf, and overlooks others, such as a changed `if
 writer's schema and "new" the reader's.
 """
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final
 
 import re2
 
@@ -24,8 +22,8 @@ if TYPE_CHECKING:
 
     from kbroker.services.registry.schema import Fields
 
-Conflict: TypeAlias = tuple[str, str]  # its kind, and its path below the compared schemas
-Members: TypeAlias = dict[tuple[str, str], Node]  # of a combination, by identity
+type Conflict = tuple[str, str]  # its kind, and its path below the compared schemas
+type Members = dict[tuple[str, str], Node]  # of a combination, by identity
 
 CONFLICTS_MAX: Final = 10
 _ANYTHING: Final = ("true", "empty")

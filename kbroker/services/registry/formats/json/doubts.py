@@ -6,8 +6,6 @@ pass on what their subschemas yield. This module replaces the others, with Kleen
 is True, False or None.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from jsonschema.exceptions import ValidationError

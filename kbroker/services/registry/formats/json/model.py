@@ -5,8 +5,6 @@ Confluent loads drafts 4 to 7 with the Everit library and later drafts with json
 keywords differently, and neither applies a meta-schema: they check the keywords that they read.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Decides `multipleOf` exactly. Python's `%` gives up on Decimals beyond 28 digits."""
 
-from __future__ import annotations
-
 from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
 
 from kbroker.services.registry.budget import spend

@@ -1,7 +1,5 @@
 """Resolves `$ref` within a JSON Schema and its references, never from a file or a URL."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from itertools import islice

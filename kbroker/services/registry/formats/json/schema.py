@@ -1,7 +1,5 @@
 """JSON Schema, drafts 4 to 2020-12."""
 
-from __future__ import annotations
-
 import json
 from decimal import Decimal
 from functools import cached_property

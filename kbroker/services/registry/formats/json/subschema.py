@@ -5,8 +5,6 @@ library's own builds a validator and resolves each reference anew for every valu
 cannot be given a budget, and takes exponential time to explain a refusal by nested `anyOf`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from decimal import Decimal
 from types import NoneType

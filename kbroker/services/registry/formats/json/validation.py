@@ -3,8 +3,6 @@
 It ignores `unevaluatedProperties` if the schema has `patternProperties`.
 """
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from functools import lru_cache, partial

@@ -1,7 +1,5 @@
 """The files whose types every schema may use without a reference, and even without an import."""
 
-from __future__ import annotations
-
 from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """Decodes and encodes Protobuf records, also for valid schemas that the library would refuse."""
 
-from __future__ import annotations
-
 import re
 import threading
 from collections import Counter

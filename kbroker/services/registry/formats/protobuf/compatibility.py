@@ -1,7 +1,5 @@
 """Confluent's compatibility rules for Protobuf. Fields match by number, and messages by name."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.services.registry.budget import spend

@@ -4,9 +4,7 @@ Two bytes of a record make a message, which has memory for all of its fields, an
 all of their names. The library cannot be stopped once it has begun.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
@@ -27,7 +25,7 @@ _VARINT_BYTES_MAX: Final = 10
 _FIELD_BYTES: Final = 16  # of a message in memory
 # A field, its message type and its type, whether it may be packed, and the bytes that its name and
 # each of its values add when they are printed.
-_Known: TypeAlias = tuple[Any, Any, int, bool, int, int]
+type _Known = tuple[Any, Any, int, bool, int, int]
 
 
 class MessageParser:

@@ -9,8 +9,6 @@ repeated refuses lists. Whole numbers are never rounded, except in Struct and Va
 doubles. Two fields with the same camel-case name must be given by their declared names.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING, Any, Final
 

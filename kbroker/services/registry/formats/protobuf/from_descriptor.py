@@ -3,8 +3,6 @@
 Maps stay lists of entry messages, and only the options that the descriptor's class knows are kept.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf import text_encoding

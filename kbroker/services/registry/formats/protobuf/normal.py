@@ -4,8 +4,6 @@ Messages keep their order, because records name them by position. A schema is va
 normal form, so this is also where unknown types are refused.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Recognizes a schema in the text that releases up to 0.4.0 printed from protoc's descriptor."""
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 Names may contain hyphens, options need no definition, and numbers and names may repeat.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, NoReturn

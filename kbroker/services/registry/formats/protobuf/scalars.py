@@ -4,8 +4,6 @@ The library would change some silently. It reads whole numbers through a float, 
 number to 32 bits, misreads a duration with an exponent, and skips what is not base64.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import struct

@@ -1,7 +1,5 @@
 """Protobuf. Clients send either .proto text or a FileDescriptorProto in base64."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re

@@ -1,7 +1,5 @@
 """Prints a syntax tree in the layout of Confluent's canonical text, which lookups compare."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from kbroker.services.registry.budget import spend

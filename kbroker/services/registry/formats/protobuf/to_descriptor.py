@@ -1,7 +1,5 @@
 """Converts a syntax tree to a FileDescriptorProto, for `format=serialized` and for decoding."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final

@@ -1,9 +1,7 @@
 """The syntax tree of a .proto file, and the lookup of names in a file and its references."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.services.registry.budget import spend
 
@@ -29,8 +27,8 @@ class Word(str):
     __slots__ = ()
 
 
-Value: TypeAlias = "str | list[Value] | dict[str, Value]"
-Span: TypeAlias = int | tuple[int, int] | str  # a number, an inclusive range, or a reserved name
+type Value = str | list[Value] | dict[str, Value]
+type Span = int | tuple[int, int] | str  # a number, an inclusive range, or a reserved name
 
 
 class Option(NamedTuple):

@@ -1,7 +1,5 @@
 """The coordinator as handlers use it: over logs in memory, on Trio's mock clock."""
 
-from __future__ import annotations
-
 import logging
 from typing import TYPE_CHECKING, Any
 

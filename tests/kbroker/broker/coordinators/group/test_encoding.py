@@ -1,7 +1,5 @@
 """Group records are written byte for byte as in Kafka 4.3, and all older versions are read."""
 
-from __future__ import annotations
-
 import pytest
 
 from kbroker.broker.coordinators.group.encoding import UnknownRecord, decode, encode

@@ -1,7 +1,5 @@
 """Loading only the last value of each key gives the same state as replaying every record."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import TYPE_CHECKING
 

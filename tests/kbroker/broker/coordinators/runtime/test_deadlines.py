@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import random
 
 from kbroker.broker.coordinators.runtime.deadlines import NEVER, Deadline, Deadlines

@@ -3,11 +3,9 @@
 A counter can be made to decay by one every second.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 import trio
@@ -38,7 +36,7 @@ class Added(NamedTuple):
     by: int
 
 
-Counted: TypeAlias = Result[Added, str, int]
+type Counted = Result[Added, str, int]
 
 
 class Counts:

@@ -1,7 +1,5 @@
 """The expected values are what a JVM printed."""
 
-from __future__ import annotations
-
 from kbroker.broker.coordinators.runtime.finder import partition_for
 
 

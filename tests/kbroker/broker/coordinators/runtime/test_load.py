@@ -1,7 +1,5 @@
 """Background loads of offsets partitions: responses meanwhile, fairness, and cancellation."""
 
-from __future__ import annotations
-
 import errno
 import logging
 import random

@@ -4,8 +4,6 @@ This goes on across coordinator restarts until the epochs are exhausted. A fence
 write again, and a transaction ends as it was decided.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

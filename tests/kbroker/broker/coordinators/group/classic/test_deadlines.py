@@ -3,8 +3,6 @@
 The test shard fails if a deadline fires that should have been cancelled.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import pytest

@@ -5,8 +5,6 @@ its leader gets the member list; every assignment is the one that the leader sen
 only after it is stored; replaying the log gives the live state.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar
