@@ -7,6 +7,7 @@ import re
 import subprocess
 import sys
 import textwrap
+from annotationlib import Format, get_annotations
 from functools import cache
 from importlib import import_module
 
@@ -58,13 +59,13 @@ def class_in(annotation):
 def member(owner, name):
     """Return a method, or the class of an attribute if it is ours. Raises AttributeError."""
     for base in (each for each in owner.__mro__ if each.__module__.startswith("kbroker.")):
-        if name in inspect.get_annotations(base):
-            return class_in(inspect.get_annotations(base)[name])
+        if hint := get_annotations(base, format=Format.STRING).get(name):
+            return class_in(hint)
         if name in getattr(getattr(vars(base).get("__init__"), "__code__", 0), "co_names", ()):
             return None
     found = getattr(owner, name)
     if isinstance(found, property):
-        return class_in(found.fget.__annotations__["return"])
+        return class_in(get_annotations(found.fget, format=Format.STRING)["return"])
     return found.__get__(owner) if inspect.isfunction(found) else None
 
 
@@ -84,7 +85,7 @@ def meaning(node, variables):
         case ast.Subscript(value=value):
             return meaning(value, variables)
         case ast.Call(func=function, args=args) if called := meaning(function, variables):
-            signature = inspect.signature(called)
+            signature = inspect.signature(called, annotation_format=Format.STRING)
             args = [each for each in args if ast.unparse(each) != "..."]
             signature.bind_partial(*args, **{each.arg: each for each in node.keywords})
             return class_in(signature.return_annotation)

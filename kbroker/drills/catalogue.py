@@ -11,8 +11,9 @@ from .faults.names import parse_scenario, split_service
 from .faults.scenarios import naming, why_illegal
 
 if TYPE_CHECKING:
-    from .faults.fault import Fault, Question
+    from .faults.fault import Fault
     from .faults.scenarios import Scenario
+    from .report_types import Question
 
 _WARNS: Final = "A service that stops gets only a warning."
 

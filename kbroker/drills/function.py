@@ -1,6 +1,7 @@
 """`kbroker drill` as a Python function."""
 
 import os
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import ExitStack, asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
@@ -9,18 +10,15 @@ from kbroker.common.inputs import UserError, parse_topic
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.local.secure import SECURE_DIR
 from kbroker.services.registry import REGISTRY_URL_VARIABLE, encode_seed
+from kbroker.testing.arguments import Settings, Topics
 from kbroker.testing.kafka import BrokerFailed, starting
 from kbroker.testing.plans import make_plan
 
 from .logs import silencer
+from .report_types import DrillReport
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-
     from kbroker.harness.control.hub import Hub
-    from kbroker.testing.arguments import Settings, Topics
-
-    from .report_types import DrillReport
 
 
 def drill(

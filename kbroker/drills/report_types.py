@@ -5,13 +5,11 @@ Raise `FORMAT` in `reports/files.py` if one is renamed, removed or given another
 """
 
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from kbroker.testing.results import Finding
 
-if TYPE_CHECKING:
-    from .faults.fault import Question
-
+type Question = Literal["availability", "duplicates", "loss", "order", "backlog", "speed"]
 type ScenarioOutcome = Literal[
     "ok", "warning", "accepted", "inconclusive", "failed", "not reached", "untried"
 ]

@@ -15,6 +15,8 @@ The broker has the working directory and the environment that the test has when 
 settings can name files and variables as the test sees them.
 """
 
+import os
+from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -25,6 +27,7 @@ from kbroker.harness.control.errors import (
     WaitTimeout,
 )
 
+from .arguments import Settings, Topics
 from .context import KafkaContext
 from .failures import BrokerWarning
 from .faults import Fault, Rule
@@ -35,13 +38,8 @@ from .results import Acl, Chaos, Finding, Group, Member, NodeStatus, Quota, Reco
 from .verdicts import CheckFailed
 
 if TYPE_CHECKING:
-    import os
-    from collections.abc import Sequence
-
     from kbroker.drills.function import drill
     from kbroker.drills.report_types import DrillBug, DrillReport, DrillResult
-
-    from .arguments import Settings, Topics
 else:
 
     def __getattr__(name: str) -> object:

@@ -3,20 +3,15 @@
 Each change is in force on all running nodes when its method returns.
 """
 
+import builtins
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import InvalidArgument
 
-from .arguments import given, setting_texts, suggesting
+from .arguments import Settings, given, setting_texts, suggesting
+from .remote import Remote
 from .results import Acl, Quota
-
-if TYPE_CHECKING:
-    import builtins
-
-    from .arguments import Settings
-    from .remote import Remote
 
 
 class _Family:

@@ -2,21 +2,17 @@
 
 import atexit
 import os
+from collections.abc import Callable
 from contextlib import ExitStack
 from functools import wraps
-from typing import TYPE_CHECKING, Any, Self
+from types import TracebackType
+from typing import Any, Self
 
 from kbroker.harness.control.errors import ControlError
 
 from .operations import Operations
+from .plans import Plan
 from .starts import run_plan
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from types import TracebackType
-
-    from .plans import Plan
-
 
 _NOT_RUNNING = "The broker is not running. Call start() first, or use a `with` block."
 

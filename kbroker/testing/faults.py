@@ -1,14 +1,10 @@
 """`kafka.faults`, and the rules that it returns."""
 
-from typing import TYPE_CHECKING, Literal, Self
+from collections.abc import Sequence
+from typing import Literal, Self
 
-from .arguments import given, suggesting
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from .arguments import Duration
-    from .remote import Remote
+from .arguments import Duration, given, suggesting
+from .remote import Remote
 
 _WITH_HITS = ("request", "refuse_logins", "untrusted_certificate")
 

@@ -1,20 +1,16 @@
 """The object that a test gets for its broker."""
 
+from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from kbroker.common.inputs import UserError, address_text
+from kbroker.harness.control.messages import HubAddress
 from kbroker.local.secure import ADMIN
 
 from .clients import client_settings
 from .operations import Operations
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from kbroker.harness.control.messages import HubAddress
-
-    from .remote import Remote
+from .remote import Remote
 
 START_TIMEOUT_S = 30.0
 STOP_TIMEOUT_S = 10.0

@@ -3,11 +3,13 @@
 The ports stay the cluster's while a node is away, and so does the data.
 """
 
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from kbroker.harness.control.errors import InvalidArgument
+from kbroker.harness.control.messages import HubAddress
 from kbroker.local.cluster.layout import (
     HOST,
     NODE_PORTS,
@@ -21,21 +23,13 @@ from kbroker.local.cluster.layout import (
 )
 from kbroker.local.secure import ADMIN, SECURE_DIR
 
-from .arguments import suggesting
+from .arguments import Topics, suggesting
 from .clients import client_settings
-from .kafka import BrokerFailed, Kafka, NodePlace, cannot_start, starting
+from .kafka import BrokerFailed, Kafka, NodePlace, Started, cannot_start, starting
 from .operations import Operations
 from .process import Processes
 from .remote import Remote
 from .waits import Waits, wait_blocking
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
-    from kbroker.harness.control.messages import HubAddress
-
-    from .arguments import Topics
-    from .kafka import Started
 
 
 class _Running(Protocol):

@@ -1,28 +1,32 @@
 """The typed methods of `kafka` and `kafka_cluster`. The hub's operations do the work."""
 
 import warnings
-from collections.abc import Mapping
+from collections.abc import Coroutine, Iterable, Mapping
 from datetime import date, time
 from decimal import Decimal
 from functools import partial
 from types import NoneType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from uuid import UUID
 
 from kbroker.harness.control.errors import ControlError, ControlWarning, InvalidArgument
 
 from .admin import Acls, Configs, Features, Quotas, Users
-from .arguments import given, suggesting, topic_texts
+from .arguments import Duration, Topics, given, suggesting, topic_texts
 from .faults import Faults
-from .results import Chaos, Finding, Request, group_from, record_from, status_from
+from .remote import Remote
+from .results import (
+    Chaos,
+    Finding,
+    Group,
+    Record,
+    Request,
+    Status,
+    group_from,
+    record_from,
+    status_from,
+)
 from .waits import Waits, wait_blocking, wait_in_thread
-
-if TYPE_CHECKING:
-    from collections.abc import Coroutine, Iterable
-
-    from .arguments import Duration, Topics
-    from .remote import Remote
-    from .results import Group, Record, Status
 
 _SCALARS = (str, bytes, int, float, NoneType)
 

@@ -2,19 +2,15 @@
 
 import sys
 import threading
+from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from .arguments import given, suggesting
+from kbroker.harness.control.messages import Fields
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from kbroker.harness.control.messages import Fields
-
-    from .arguments import Duration
-    from .faults import Rule
-    from .remote import Remote
+from .arguments import Duration, given, suggesting
+from .faults import Rule
+from .remote import Remote
 
 
 class Waits[ResultT, NodeT]:

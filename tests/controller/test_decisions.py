@@ -1,6 +1,7 @@
 """The controller's decision table maps each API to the matching function."""
 
 import re
+from annotationlib import Format, get_annotations
 from inspect import isgeneratorfunction
 from typing import TYPE_CHECKING
 
@@ -15,7 +16,8 @@ if TYPE_CHECKING:
 
 def hints(function: Callable[..., object]) -> list[str]:
     """Return a function's parameter and return annotations, without module names."""
-    return [re.sub(r"\w+\.", "", hint) for hint in function.__annotations__.values()]
+    texts = get_annotations(function, format=Format.STRING).values()
+    return [re.sub(r"\w+\.", "", hint) for hint in texts]
 
 
 @pytest.mark.parametrize("key", DECISIONS, ids=lambda key: key.name)

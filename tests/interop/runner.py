@@ -104,5 +104,5 @@ def _typed(kind, value):
         return [_typed(*get_args(kind), each) for each in value]
     if not is_dataclass(kind):
         return value
-    hints = get_type_hints(kind, localns={"Question": str})  # it is imported only for type checks
+    hints = get_type_hints(kind)
     return kind(**{name: _typed(hint, value[name]) for name, hint in hints.items()})

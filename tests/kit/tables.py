@@ -2,6 +2,7 @@
 
 import functools
 import inspect
+from annotationlib import Format
 
 
 def for_each_row(names, rows):
@@ -27,9 +28,8 @@ def for_each_row(names, rows):
                     error.add_note("\n".join(f"{name} = {row[name]!r:.300}" for name in names))
                     raise
 
-        others = [
-            each for each in inspect.signature(check).parameters.values() if each.name not in names
-        ]
+        parameters = inspect.signature(check, annotation_format=Format.STRING).parameters
+        others = [each for each in parameters.values() if each.name not in names]
         test.__signature__ = inspect.Signature(others)
         return test
 

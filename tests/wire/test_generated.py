@@ -2,6 +2,7 @@
 
 import inspect
 import keyword
+from annotationlib import Format
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -53,7 +54,9 @@ def test_each_generated_class_has_matching_slots_fields_and_constructor_paramete
 ) -> None:
     for struct in structs_of(cls):
         names = tuple(f.name for f in fields_of(struct))
-        parameters = list(inspect.signature(struct).parameters.values())
+        parameters = list(
+            inspect.signature(struct, annotation_format=Format.STRING).parameters.values()
+        )
         assert struct.__slots__ == tuple(each.name for each in parameters)
         removed = [f.name for f in fields_of(struct) if f.versions.last in cls.REMOVED_VERSIONS]
         assert list(struct.__slots__) == [n for n in names if n not in removed] + removed

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field, replace
 from enum import Enum, Flag, auto
 from functools import cache
-from typing import TYPE_CHECKING, Final, Literal, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from kbroker.harness.control.rules import Effect
 
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
     from signal import Signals
 
+    from kbroker.drills.report_types import Question
     from kbroker.harness.control.chaos.cautions import Cautions
     from kbroker.harness.control.chaos.facts import Facts
     from kbroker.harness.control.chaos.repertoire import Kind, Provocation
@@ -33,7 +34,6 @@ if TYPE_CHECKING:
     from .moments import Callee, CallMoment
     from .profile import Profile
 
-type Question = Literal["availability", "duplicates", "loss", "order", "backlog", "speed"]
 type Action = Callable[[Context], Awaitable[None]]
 type EffectOf = Callable[[Facts], Effect]
 # Chooses the effect on any request at a time in seconds. `Effect()` leaves the request alone.

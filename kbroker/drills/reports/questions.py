@@ -11,8 +11,7 @@ from kbroker.drills.wording import OWN_RULES, errors_in, names_text
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.faults.fault import Question
-    from kbroker.drills.report_types import DrillFinding, DrillReport, DrillResult
+    from kbroker.drills.report_types import DrillFinding, DrillReport, DrillResult, Question
 
 type Status = Literal["failed", "unclear", "warning", "ok", "measured", "not tested"]
 

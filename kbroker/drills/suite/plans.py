@@ -20,9 +20,10 @@ from kbroker.harness.control.triggers.steps import Trigger
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from kbroker.drills.faults.fault import Fault, Question
+    from kbroker.drills.faults.fault import Fault
     from kbroker.drills.faults.moments import CallMoment
     from kbroker.drills.faults.scenarios import Scenario
+    from kbroker.drills.report_types import Question
     from kbroker.harness.control.triggers.steps import Do
 
 # The baseline run shows whether these are met.

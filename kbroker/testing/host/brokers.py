@@ -34,7 +34,7 @@ BROKERS_MAX: Final = 128  # at a time; a cluster counts as one
 LOG_LINES_MAX: Final = 50
 
 BrokerId = Annotated[int, About("the id that start has returned")]
-type _Log = deque[tuple[float, str]]  # lines with their times
+_Log = deque[tuple[float, str]]  # lines with their times
 
 
 class _Running(NamedTuple):

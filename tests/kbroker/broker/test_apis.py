@@ -1,5 +1,6 @@
 """The API table: a whole request is refused with one error code, whatever the API and version."""
 
+from annotationlib import Format, get_annotations
 from inspect import iscoroutinefunction
 from pkgutil import iter_modules
 from typing import TYPE_CHECKING, Any
@@ -165,5 +166,9 @@ def test_a_fetch_refused_as_a_whole_has_no_aborted_transactions() -> None:
 
 def test_only_the_handlers_of_hot_apis_return_either_a_response_or_a_wait():
     plain = [api for api in APIS if not iscoroutinefunction(api.handle)]
-    either = [api for api in plain if api.handle.__annotations__["return"] != api.response.__name__]
+    either = [
+        api
+        for api in plain
+        if get_annotations(api.handle, format=Format.STRING)["return"] != api.response.__name__
+    ]
     assert {api.key for api in either} == set(HOT_APIS)

@@ -30,7 +30,7 @@ def test_the_function_has_one_parameter_for_each_declared_option():
     for name, option in declared.items():
         assert not option.is_given(parameters[name].default), name
         for choice in getattr(option.form, "values", ()):
-            assert repr(choice) in parameters[name].annotation
+            assert repr(choice) in str(parameters[name].annotation)
 
 
 def test_the_command_that_repeats_a_drill_has_the_arguments_that_one_drill_needs(options_of_drill):

@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from annotationlib import Format
 from inspect import signature
 
 import pytest
@@ -180,6 +181,7 @@ def test_no_api_is_registered_with_the_handler_of_another_api():
     requests = {api.request.__name__ for api in APIS}
     for api in APIS:
         for function, count in ((api.handle, 2), (api.refuse, 4)):
-            parameters = list(signature(function).parameters.values())
-            signature(function).bind(*range(count))
+            declared = signature(function, annotation_format=Format.STRING)
+            parameters = list(declared.parameters.values())
+            declared.bind(*range(count))
             assert parameters[0].annotation not in requests - {api.request.__name__}, api.name

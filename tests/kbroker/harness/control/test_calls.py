@@ -3,6 +3,7 @@
 import inspect
 import subprocess
 import sys
+from annotationlib import Format
 
 import pytest
 
@@ -16,9 +17,10 @@ def test_each_side_implements_each_call_with_keyword_only_parameters(calls, side
     names = [name for name in vars(calls) if not name.startswith("_")]
     assert names
     for name in names:
-        _, *parameters = inspect.signature(vars(calls)[name]).parameters.values()
+        declared = inspect.signature(vars(calls)[name], annotation_format=Format.STRING)
+        _, *parameters = declared.parameters.values()
         assert all(each.kind is each.KEYWORD_ONLY for each in parameters), name
-        assert inspect.signature(vars(side)[name]) == inspect.signature(vars(calls)[name])
+        assert inspect.signature(vars(side)[name], annotation_format=Format.STRING) == declared
 
 
 @pytest.mark.slow

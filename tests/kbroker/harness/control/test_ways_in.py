@@ -3,6 +3,7 @@
 import argparse
 import builtins
 import inspect
+from annotationlib import Format
 from functools import reduce
 from typing import Literal, get_type_hints
 
@@ -54,7 +55,8 @@ CONVERTED = {
 def test_a_python_method_has_the_parameter_types_of_its_operation(name):
     defined = get_type_hints(OPERATIONS[name].function)
     names = {"Duration": float, "Literal": Literal, "builtins": builtins}
-    for each in inspect.signature(python_method(name, object())).parameters.values():
+    declared = inspect.signature(python_method(name, object()), annotation_format=Format.STRING)
+    for each in declared.parameters.values():
         if (name, each.name) in CONVERTED:
             assert each.annotation == CONVERTED[name, each.name]
         else:
