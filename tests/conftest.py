@@ -15,6 +15,7 @@ from kbroker.pytest_plugin import _is_check_asked
 from . import randomness
 from .kit.signals import IS_WINDOWS, restore_signals
 from .on_windows import OnWindows
+from .scheduling import Scheduling
 from .sim.simulator.clock import BusyThreads, patient_clock
 from .tiers import Tiers
 from .tracebacks import Tracebacks
@@ -22,6 +23,8 @@ from .turns import Turns
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterator
+
+    from xdist.remote import Producer
 
 YOUNG_OBJECTS_MAX = 20_000  # with Python's own threshold, collections take a tenth of the time
 
@@ -64,6 +67,11 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_xdist_auto_num_workers() -> Generator[None, int, int]:
     """Add a worker to `-n auto`, since tests with real processes mostly wait."""
     return (yield) + 1
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> Scheduling | None:
+    return Scheduling(config, log) if config.getoption("dist") == "loadfile" else None
 
 
 @pytest.hookimpl(wrapper=True)  # before other plugins order the tests

@@ -1,0 +1,15 @@
+"""Decides which tests of a run with `-n` stay together on one worker."""
+
+from xdist.scheduler import LoadFileScheduling
+
+# These files take many minutes, and their tests share no fixture. One worker would finish long
+# after the others.
+HANDED_OUT_SINGLY = ("tests/sim/test_storms.py",)
+
+
+class Scheduling(LoadFileScheduling):
+    """Keeps a file on one worker, so that its fixtures are set up once, unless it is listed."""
+
+    def _split_scope(self, nodeid: str) -> str:
+        file = super()._split_scope(nodeid)
+        return nodeid if file in HANDED_OUT_SINGLY else file
