@@ -7,7 +7,7 @@ transactional ids that it names carry the run's mark. So a new API is refused un
 """
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
@@ -98,6 +98,10 @@ class Guard:
     _adding: tuple[str, Joined] | None = None  # by the AddOffsetsToTxn that is under way
     _added: dict[str, set[Joined]] = field(default_factory=dict)  # by transactional id
     _own_sessions: set[int] = field(default_factory=set)
+
+    def for_another_thread(self) -> Guard:
+        """Return a guard with the same rules, since each follows only one request at a time."""
+        return replace(self, _added={})
 
     def check(self, data: bytes) -> None:
         """Raise Unsafe unless `data` is whole frames, with their sizes, of harmless requests."""

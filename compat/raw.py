@@ -107,6 +107,7 @@ class RawClient:
         self._is_logging_in = False
         self._renew_at = inf  # the SASL session
         self._unanswered: float = 0  # frames; infinite once that is unknown
+        self._begun = b""  # the part of the next response that `has_response` has read
         if self._login is not None:
             try:
                 self._socket = self._login.wrap(self._socket, host)
@@ -148,10 +149,6 @@ class RawClient:
     def close(self) -> None:
         self._socket.close()
 
-    def fileno(self) -> int:
-        """Return the socket's descriptor, so that `select` can wait for a response to begin."""
-        return self._socket.fileno()
-
     def set_timeout(self, timeout_s: float) -> None:
         """Set the timeout of later reads and writes."""
         self._socket.settimeout(self.connector.capped(timeout_s))
@@ -192,6 +189,23 @@ class RawClient:
             self.connector.latest = sent, version, None
         self.send_frame(request_frame(sent, version, self._correlation_id, CLIENT_ID))
         return self._correlation_id
+
+    def send_only(self, request: Message, version: int | Prefer) -> None:
+        """Send a request that gets no response. A SASL session is then still renewed."""
+        del self._sent[self.send(request, version)]
+        self._unanswered -= 1
+
+    def has_response(self, timeout_s: float) -> bool:
+        """Return whether the next response begins within this time. Raises ConnectionClosed."""
+        usual_s = self._socket.gettimeout()
+        self._socket.settimeout(timeout_s)
+        try:
+            self._begun = self._begun or self._read_exactly(1)
+        except TimeoutError:
+            return False
+        finally:
+            self._socket.settimeout(usual_s)
+        return True
 
     def receive[R: Message](
         self, correlation_id: int, version: int | Prefer, response: type[R]
@@ -248,7 +262,8 @@ class RawClient:
 
         Raises ConnectionClosed if the broker closed the connection, TimeoutError if it is silent.
         """
-        (size,) = struct.unpack(">i", self._read_exactly(4))
+        begun, self._begun = self._begun, b""
+        (size,) = struct.unpack(">i", begun + self._read_exactly(4 - len(begun)))
         if not 0 <= size <= FRAME_BYTES_MAX:
             raise ValueError(f"a frame of {size} bytes")
         self._unanswered -= 1

@@ -24,9 +24,6 @@ class RawTlsSocket(TlsSocket):
     def gettimeout(self) -> float | None:
         return self._plain.gettimeout()
 
-    def fileno(self) -> int:
-        return self._plain.fileno()
-
     def close(self) -> None:
         self._plain.close()
 

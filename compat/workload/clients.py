@@ -1,6 +1,5 @@
 """What an application's clients share: its topics, its connections, and how late they have been."""
 
-import select
 import threading
 import time
 from collections import defaultdict, deque
@@ -99,8 +98,7 @@ class Connection(RawClient):
 
     def __init__(self, shared: Shared) -> None:
         broker = shared.conditions.broker
-        # The guard follows the transaction of one connection at a time.
-        guard = broker.connector.guard and replace(broker.connector.guard, _added={})
+        guard = broker.connector.guard and broker.connector.guard.for_another_thread()
         own = replace(broker.connector, guard=guard, waits=None, history=deque(maxlen=0))
         own.latest = None
         self._shared = shared
@@ -131,11 +129,6 @@ class Connection(RawClient):
     def has(self, key: ApiKey, version: int) -> bool:
         return self.served.get(key, range(0)).stop > version
 
-    def send_only(self, request: Message, version: Prefer) -> None:
-        """Send a request that gets no response. A SASL session is then still renewed."""
-        del self._sent[self.send(request, version)]
-        self._unanswered -= 1
-
     def receive[R: Message](
         self, correlation_id: int, version: int | Prefer, response: type[R]
     ) -> R:
@@ -156,7 +149,7 @@ class Connection(RawClient):
         self.note_heartbeat_gap()
         for _ in range(round(REBALANCE_S / LOOK_S)):
             self.heartbeat_at = began = time.monotonic()
-            is_readable = select.select([self], [], [], LOOK_S)[0]
+            is_readable = self.has_response(LOOK_S)
             self._shared.note_lateness(began + LOOK_S)
             if is_readable:
                 return

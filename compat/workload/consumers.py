@@ -118,6 +118,13 @@ class Consumer(Client):
         self._check_commits(self.positions)
         self.shared.note_lateness(began)  # each response may be prompt while markers are late
 
+    def abort_a_commit(self) -> None:
+        """Send an offset in a transaction, as a producer does whatever the state of the group."""
+        if by := self._committer:
+            one = self.random.choice(self.shared.partitions)
+            assert_none(by.commit_offset(self.shared.group, one.topic, 0, partition=one.number))
+            by.abort()
+
     def _commit_directly(self, metadata: str) -> list[Partition]:
         topics = [
             (topic, NO_ID, {n: self.positions[Partition(topic, n)] for n in numbers})

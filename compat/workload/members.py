@@ -149,6 +149,7 @@ class ClassicMember(Member):
             joined = groups.join(self.raw, request)
             assert_none(joined.error_code)
             self.member_id, self.generation = joined.member_id, joined.generation_id
+            self.abort_a_commit()
             leads = joined.leader == self.member_id and not joined.skip_assignment
             assignments = self._assign(joined) if leads else None
             synced = groups.sync(self.raw, group, joined, assignments, instance=self.instance)

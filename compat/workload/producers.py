@@ -109,6 +109,9 @@ class Producer(Client):
         self.shared.has_backlog |= not self.number  # also if its time has run out
         self._end_transaction()
         self._await_earlier_requests()
+        if not self._acks:  # such a client has nothing to wait for before it closes
+            self._burst()
+            self.close()
 
     def _burst(self) -> list[Write]:
         writes = []

@@ -30,6 +30,7 @@ class Call:
     version: int
     request: object
     memory: dict  # shared by all connections
+    client: socket.socket
     response: object = None
 
 
@@ -75,7 +76,8 @@ class Connection(BaseRequestHandler):
             if version > self.server.newest.get(api.name, version):
                 raise ConnectionAbortedError("this version is not offered")
             if plants := [plant for name, plant in self.server.plants if name == api.name]:
-                call = Call(version, decode(api.request, version, frame, at), self.server.memory)
+                request = decode(api.request, version, frame, at)
+                call = Call(version, request, self.server.memory, self.request)
                 unchanged = encode(call.request, version)
                 running = [plant(call) for plant in plants]
                 for one in running:

@@ -1,11 +1,13 @@
 """Bugs that need repetition, elapsed time or two features at once, as plants for the proxy."""
 
+import select
 import threading
 import time
 
 from kbroker.compat.behaviour.topic_requests import whole_batches
 from kbroker.storage.record.batch import BatchHeader, records
 from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from tests.compat.planted.bugs import FETCHED, PRODUCED, SENT, committed, each
 
@@ -33,6 +35,27 @@ def the_hundredth_write_with_acks_0_is_dropped(call):
     if counted(call) == 100:
         call.request.topic_data = []
     yield
+
+
+def writes_with_acks_0_are_dropped_once_their_client_has_closed(call):
+    poller = select.poll()
+    poller.register(call.client, select.POLLRDHUP)
+    if poller.poll(20):  # as in a proxy's queue
+        call.request.topic_data = []
+    yield
+
+
+def offsets_cannot_join_a_transaction_while_a_rebalance_completes(call):
+    if call.request.API_KEY == ApiKey.JOIN_GROUP:
+        yield
+        call.memory["is completing"] = not call.response.error_code
+    elif call.request.API_KEY == ApiKey.SYNC_GROUP:
+        yield
+        call.memory["is completing"] = False
+    else:
+        yield
+        if call.memory.get("is completing"):
+            call.response.error_code = ErrorCode.REBALANCE_IN_PROGRESS
 
 
 def a_repeated_batch_gets_the_offset_0(call):

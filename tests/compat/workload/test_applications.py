@@ -21,7 +21,7 @@ from .short_runs import conditions_at, failure_of
 pytestmark = pytest.mark.slow
 
 UNTIL_IT_FAILS = {"seconds": 100}
-# The API of each plant, the failure, the settings that show it, and the times.
+# The APIs of each plant, the failure, the settings that show it, and the times.
 BUGS = {
     plants.a_connection_is_closed_after_256_writes_with_acks_0: (
         *("Produce", "CONNECTIONS", [S.ACKS_0, S.MANY_WRITES], {}),
@@ -32,6 +32,13 @@ BUGS = {
     ),
     plants.the_hundredth_write_with_acks_0_is_dropped: (
         *("Produce", "ONCE", [S.ACKS_0], {"patience_s": 8}),
+    ),
+    plants.writes_with_acks_0_are_dropped_once_their_client_has_closed: (
+        *("Produce", "ONCE", [S.ACKS_0], {"patience_s": 8}),
+    ),
+    plants.offsets_cannot_join_a_transaction_while_a_rebalance_completes: (
+        *("JoinGroup SyncGroup AddOffsetsToTxn", "ACCEPTED AddOffsetsToTxn REBALANCE_IN_PROGRESS"),
+        *([S.CLASSIC_GROUP, S.TRANSACTIONAL_COMMITS, S.KAFKAJS_VERSIONS], UNTIL_IT_FAILS),
     ),
     plants.a_repeated_batch_gets_the_offset_0: (
         "Produce",
@@ -91,7 +98,7 @@ def proxied(start_broker):
 
         return api, plant
 
-    apis = {"Heartbeat", *(api for api, *_ in BUGS.values())}
+    apis = {"Heartbeat", *(api for apis, *_ in BUGS.values() for api in apis.split())}
     with behind_proxy(new_broker, [dispatching(api) for api in apis], {}) as bootstrap:
         yield bootstrap, planted
     brokers[0].wipe()
@@ -102,8 +109,8 @@ def with_plant(proxied):
     """Provide a function that plants one bug, and returns the broker's address."""
     bootstrap, planted = proxied
 
-    def plant(api, bug):
-        planted.update({"memory": {}, api: bug})
+    def plant(apis, bug):
+        planted.update(dict.fromkeys(apis.split(), bug), memory={})
         return bootstrap
 
     yield plant

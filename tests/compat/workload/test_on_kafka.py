@@ -5,7 +5,6 @@ from contextlib import ExitStack
 import pytest
 
 from kbroker.compat.brokers import ApacheKafka
-from kbroker.compat.reports.results import Obstacle
 from tests.compat.command.running import started
 
 pytestmark = pytest.mark.full
@@ -36,10 +35,7 @@ def test_apache_kafka_keeps_the_invariants(kafka, tmp_path, first):
         ended = {seed: run.ended() for seed, run in runs.items()}
     outcomes = {seed: one.outcomes()["workload"] for seed, one in ended.items()}
     print(outcomes)
-    # On an overloaded machine, some applications of a seed may fall behind.
-    slow = [seed for seed, (_, why) in outcomes.items() if why.startswith(Obstacle.TOO_SLOW)]
-    wrong = [seed for seed in runs if outcomes[seed] != ("equal", "") and seed not in slow]
+    # A seed that an overloaded machine leaves unjudged shows nothing, so it fails too.
+    wrong = [seed for seed in runs if outcomes[seed] != ("equal", "")]
     assert not wrong, "\n".join(ended[seed].out for seed in wrong)
     assert [one.report["left_behind"] for one in ended.values()] == [[]] * AT_ONCE
-    if slow:
-        pytest.skip(f"nothing was blamed, but the machine was too slow to judge the seeds {slow}")
