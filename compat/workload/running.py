@@ -42,7 +42,7 @@ class Finding:
 
 
 def run_workload(conditions: Conditions, seed: int, search_deadline: float) -> Check:
-    """Run the workload and return its check. No round of the search begins after the deadline."""
+    """Run the workload and return its check. No further round begins after the deadline."""
     check = Check(WORKLOAD, WORKLOAD)
     if lacking := conditions.lacking(BASICS):
         reason = f"{API_TABLE[lacking[0]].name} v{BASICS[lacking[0]]} is not advertised"
@@ -58,7 +58,7 @@ def run_workload(conditions: Conditions, seed: int, search_deadline: float) -> C
 
     drawn = draw(conditions.available(), Random(seed))
     trials = [(settings, f"{seed} {number}") for number, settings in enumerate(drawn)]
-    began, failures = time.monotonic(), run(trials)
+    began, failures = time.monotonic(), run_until_judged(trials, run, search_deadline)
     during = began, time.monotonic()
     findings = findings_of(trials, failures)
     search(findings[:SEARCHED_MAX], run, search_deadline)
@@ -72,6 +72,21 @@ def run_workload(conditions: Conditions, seed: int, search_deadline: float) -> C
         reason = f"{first.detail} ({which})"
         return replace(check, reason=reason, obstacle=obstacle, is_excused=first.is_excused)
     return replace(check, outcome=Outcome.EQUAL)
+
+
+def run_until_judged(trials: Sequence[Trial], run: Runner, deadline: float) -> list[Failure | None]:
+    """Run the trials, and then once more those that fell behind, if they alone lack a verdict.
+
+    Without the others, they have the machine to themselves. That cannot help if most fell behind.
+    """
+    failures = run(trials)
+    slow = [index for index, one in enumerate(failures) if one and one.is_of_slowness]
+    is_blamed = any(one and one.invariant for one in failures)
+    if 0 < 2 * len(slow) <= len(trials) and not is_blamed and time.monotonic() <= deadline:
+        for index, again in zip(slow, run([trials[index] for index in slow]), strict=True):
+            if again is None or again.invariant:  # otherwise an excused failure would be forgotten
+                failures[index] = again
+    return failures
 
 
 def findings_of(trials: Sequence[Trial], failures: Sequence[Failure | None]) -> list[Finding]:

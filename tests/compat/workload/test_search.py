@@ -9,7 +9,7 @@ from kbroker.compat.reports.baseline import Baseline
 from kbroker.compat.reports.findings import findings_of as causes_of
 from kbroker.compat.reports.results import WORKLOAD, Check, Difference
 from kbroker.compat.workload.applications import Failure
-from kbroker.compat.workload.running import findings_of, search
+from kbroker.compat.workload.running import findings_of, run_until_judged, search
 from kbroker.compat.workload.settings import Setting
 
 A, B, C, D = Setting.ACKS_0, Setting.GZIP, Setting.RACK, Setting.SEEKS
@@ -68,3 +68,35 @@ def test_each_broken_invariant_is_a_cause_of_its_own():
     causes = causes_of([Check(WORKLOAD, WORKLOAD, differences=differences)], Baseline())
     ranks = [one.cause.severity.label for one in causes]
     assert ranks == ["risks data"] * 5 + ["breaks clients"] * 6
+
+
+LATE = Failure(detail="late", is_of_slowness=True, is_excused=True)
+BEHIND = Failure(detail="behind", is_of_slowness=True)
+REFUSED = Failure(detail="not the leader", is_excused=True)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "deadline", "expected"),
+    [
+        ([None, LATE], [None], inf, [None, None]),
+        ([None, LATE], [LOST], inf, [None, LOST]),
+        ([None, LATE], [BEHIND], inf, [None, LATE]),
+        ([REFUSED, BEHIND], [None], inf, [REFUSED, None]),
+        ([None, LATE], None, 0, [None, LATE]),
+        ([LOST, LATE], None, inf, [LOST, LATE]),
+        ([None, LATE, BEHIND], None, inf, [None, LATE, BEHIND]),
+        ([None, REFUSED], None, inf, [None, REFUSED]),
+    ],
+)
+def test_the_few_applications_that_fell_behind_run_once_more_alone(
+    first, second, deadline, expected
+):
+    trials = [(frozenset(), str(number)) for number in range(len(first))]
+    rounds, results = [], iter([first, second])
+
+    def run(some):
+        rounds.append(some)
+        return list(next(results))
+
+    assert run_until_judged(trials, run, deadline) == expected
+    assert rounds == ([trials, trials[1:]] if second else [trials])
