@@ -75,15 +75,15 @@ def run_workload(conditions: Conditions, seed: int, search_deadline: float) -> C
 
 
 def run_until_judged(trials: Sequence[Trial], run: Runner, deadline: float) -> list[Failure | None]:
-    """Run the trials, and then once more those that fell behind, if they alone lack a verdict.
+    """Run the trials, and then once more those without a verdict, unless the broker is to blame.
 
-    Without the others, they have the machine to themselves. That cannot help if most fell behind.
+    They then have the machine and a warm broker to themselves. That cannot help if they are many.
     """
     failures = run(trials)
-    slow = [index for index, one in enumerate(failures) if one and one.is_of_slowness]
+    failed = [index for index, one in enumerate(failures) if one]
     is_blamed = any(one and one.invariant for one in failures)
-    if 0 < 2 * len(slow) <= len(trials) and not is_blamed and time.monotonic() <= deadline:
-        for index, again in zip(slow, run([trials[index] for index in slow]), strict=True):
+    if 0 < 2 * len(failed) <= len(trials) and not is_blamed and time.monotonic() <= deadline:
+        for index, again in zip(failed, run([trials[index] for index in failed]), strict=True):
             if again is None or again.invariant:  # otherwise an excused failure would be forgotten
                 failures[index] = again
     return failures

@@ -81,14 +81,14 @@ REFUSED = Failure(detail="not the leader", is_excused=True)
         ([None, LATE], [None], inf, [None, None]),
         ([None, LATE], [LOST], inf, [None, LOST]),
         ([None, LATE], [BEHIND], inf, [None, LATE]),
-        ([REFUSED, BEHIND], [None], inf, [REFUSED, None]),
+        ([None, BEHIND], [None], inf, [None, None]),
         ([None, LATE], None, 0, [None, LATE]),
         ([LOST, LATE], None, inf, [LOST, LATE]),
         ([None, LATE, BEHIND], None, inf, [None, LATE, BEHIND]),
-        ([None, REFUSED], None, inf, [None, REFUSED]),
+        ([None, REFUSED], [REFUSED], inf, [None, REFUSED]),
     ],
 )
-def test_the_few_applications_that_fell_behind_run_once_more_alone(
+def test_the_few_applications_without_a_verdict_run_once_more_alone(
     first, second, deadline, expected
 ):
     trials = [(frozenset(), str(number)) for number in range(len(first))]
