@@ -12,7 +12,7 @@ import trio.testing
 from kbroker.common import threads
 from kbroker.pytest_plugin import _is_check_asked
 
-from . import randomness
+from . import randomness  # noqa: F401
 from .kit.signals import IS_WINDOWS, restore_signals
 from .on_windows import OnWindows
 from .scheduling import Scheduling
@@ -49,7 +49,6 @@ turns = Turns()
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(Tiers())
-    config.pluginmanager.register(randomness)
     config.pluginmanager.register(Tracebacks(), "tracebacks")
     if IS_WINDOWS:
         config.pluginmanager.register(OnWindows())

@@ -2,9 +2,13 @@
 
 from xdist.scheduler import LoadFileScheduling
 
-# These files take many minutes, and their tests share no fixture. One worker would finish long
+# These files take minutes, and their tests share no fixture. One worker would finish long
 # after the others.
-HANDED_OUT_SINGLY = ("tests/sim/test_storms.py",)
+HANDED_OUT_SINGLY = (
+    "tests/sim/test_storms.py",
+    "tests/kbroker/broker/node/test_side_files.py",
+    "tests/interop/foreign/test_exactly_once.py",
+)
 
 
 class Scheduling(LoadFileScheduling):

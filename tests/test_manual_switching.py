@@ -1,5 +1,7 @@
 """The commands of docs/switching.md do what that page says."""
 
+# needs: make
+
 import re
 import shlex
 import shutil

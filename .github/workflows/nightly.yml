@@ -21,17 +21,16 @@ jobs:
         part: ${{ fromJSON(needs.list-parts.outputs.names) }}
         versions: [pinned]
         include:    # the parts that build the archive or the image run twice
-          - { part: packages, versions: newest }
-          - { part: java-library, versions: newest }
-          - { part: image, versions: newest }
+          - { part: tests/interop/libraries, versions: newest }
+          - { part: tests/interop/image, versions: newest }
     env:
       KBROKER_VERSIONS: ${{ matrix.versions }}
     runs-on: ubuntu-latest
-    timeout-minutes: 80    # the longest of .ci/parts, and the installs
+    timeout-minutes: 150    # tests/compat and tests/kbroker/drills take over an hour each
     steps:
       - uses: actions/checkout@v6
       - id: part
-        run: echo "needs=,$(.ci/full ${{ matrix.part }} --needs | tr ' ' ,)," >> "$GITHUB_OUTPUT"
+        run: echo "needs=,$(.ci/full ${{ matrix.part }} --needs | tr '\n' ,)" >> "$GITHUB_OUTPUT"
       - uses: actions/setup-python@v6
         with:
           python-version: |    # the last is the default; old clients need the others

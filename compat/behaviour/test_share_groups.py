@@ -1,5 +1,7 @@
 """Share groups, request by request: assignments, acknowledgements, locks, delivery counts."""
 
+# needs: java
+
 import time
 from typing import TYPE_CHECKING
 

@@ -4,13 +4,9 @@ import os
 
 import pytest
 
-# The sources of new input that the running test has used. tests/randomness.py checks its marks.
-sources_used = set()
-
 
 def read_seed(variable, default):
     """Return the seed in an environment variable, and print it. `.ci/full` sets a new one."""
-    sources_used.add(variable)
     seed = int(os.environ.get(variable, default))
     print(f"{variable}={seed}")
     return seed

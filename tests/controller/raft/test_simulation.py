@@ -15,7 +15,6 @@ SEEDS = int(os.environ.get("KBROKER_RAFT_SEEDS", "60"))
 
 @pytest.mark.slow
 @pytest.mark.parametrize("tens", range(SEEDS // 10))
-@pytest.mark.random
 def test_acknowledged_records_survive_any_faults_and_all_logs_agree(tens: int) -> None:
     acknowledged, first = 0, read_seed("KBROKER_RAFT_SEED", 0) + 10 * tens
     for seed in range(first, first + 10):
@@ -30,7 +29,6 @@ def test_the_first_bootstrap_servers_rejoin_after_both_have_lost_their_disks():
     assert storm(771512).model.acknowledged
 
 
-@pytest.mark.random
 def test_acknowledged_records_survive_any_faults_without_pre_votes():
     config = CONFIG._replace(has_pre_vote=False, upgrades_kraft_version=False)
     first = read_seed("KBROKER_RAFT_SEED", 0)

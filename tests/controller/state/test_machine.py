@@ -244,7 +244,6 @@ class Controller(RuleBasedStateMachine):
 
 
 @pytest.mark.slow
-@pytest.mark.random
 def test_any_sequence_of_requests_preserves_the_metadata_invariants() -> None:
     Controller.seen.clear()
     expected = {"with a leader", "without a leader", "topics in snapshots"}

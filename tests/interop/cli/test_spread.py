@@ -38,7 +38,6 @@ TRIES = 10  # for each kill, since it may have finished first
         pytest.param(KILLS_FULL, marks=pytest.mark.full),
     ],
 )
-@pytest.mark.random
 def test_spread_loses_and_duplicates_no_record_when_it_is_killed_at_random(
     request: pytest.FixtureRequest,
     broker: Broker,

@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
     from kbroker.wire.message import Message
 
-pytestmark = pytest.mark.random
 
 SAMPLES_GIVEN = os.environ.get("KBROKER_CODEC_SAMPLES", "10")
 SAMPLES = 200 if SAMPLES_GIVEN == "all" else int(SAMPLES_GIVEN)

@@ -76,7 +76,6 @@ def test_the_expected_results_of_the_compression_cases_match_java(
     assert java.read(case.codec, case.stream) == case.content
 
 
-@pytest.mark.random
 def test_random_compressed_streams_decompress_as_they_do_in_java(java: Readers) -> None:
     rng = random.Random(read_seed("KBROKER_CODEC_SEED", 0))
     read = 0

@@ -4,8 +4,6 @@ import subprocess
 from collections import Counter
 from pathlib import Path
 
-import pytest
-
 from kbroker.common.patterns import PatternError
 from kbroker.config.parsers.java_patterns import compile_java, compile_trusted, replace_all, split
 from tests.interop.chance import seeded
@@ -110,7 +108,6 @@ def compare(rng, count):
     return differing, accepted
 
 
-@pytest.mark.random
 def test_a_generated_pattern_matches_replaces_and_splits_as_in_java_or_is_refused():
     differing, accepted = compare(seeded(), 5000)
 

@@ -45,7 +45,6 @@ TOPIC_CONFIGS = {"flushed": {"flush_messages": "1"}}
         pytest.param(KILLS_FULL, marks=pytest.mark.full),
     ],
 )
-@pytest.mark.random
 def test_acknowledged_records_survive_kill_9(
     request: pytest.FixtureRequest, new_broker: NewBroker, kills_default: int
 ) -> None:

@@ -1,0 +1,1 @@
+# needs: java go node pg_ctlcluster psql redis-server

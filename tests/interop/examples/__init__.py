@@ -1,1 +1,3 @@
 """Runs the projects in docs/examples."""
+
+# needs: java go node

@@ -1,1 +1,3 @@
 """Checks of kbroker as users install it; `.ci/installs` runs them."""
+
+# needs: micromamba gcc git

@@ -4,3 +4,5 @@ full speed, and a disk that fills up.
     python -m tests.interop.load                      # 5,000 connections; --broker apache too
     python -m tests.interop.load soak --minutes 60
 """
+
+# needs: java tmpfs

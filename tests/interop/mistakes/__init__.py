@@ -1,1 +1,3 @@
 """Faulty applications from public reports, each with a corrected twin."""
+
+# needs: java go node

@@ -1,0 +1,1 @@
+# needs: java namespaces tmpfs

@@ -1,1 +1,3 @@
 """The schema registry with stock clients."""
+
+# needs: java go node

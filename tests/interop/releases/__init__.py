@@ -1,1 +1,3 @@
 """Extract the facts of each Apache Kafka release from its jars into `kbroker/common/releases`."""
+
+# needs: java

@@ -15,7 +15,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-@pytest.mark.random
 def test_random_faults_in_a_cluster_lose_no_record(tmp_path: Path, java_classes: Path) -> None:
     """This runs without network cuts, which need a network namespace."""
     with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as cluster:

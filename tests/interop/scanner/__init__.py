@@ -1,1 +1,3 @@
 """Fuzzes the compiled record scanner under AddressSanitizer."""
+
+# needs: gcc

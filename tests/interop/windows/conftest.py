@@ -1,4 +1,4 @@
-"""The fixtures of this folder. `.ci/full windows` runs its tests."""
+"""The fixtures of this folder. `.ci/full tests/interop/windows` runs its tests."""
 
 import os
 import subprocess
@@ -31,7 +31,7 @@ def wheel(tmp_path_factory):
 def windows(tmp_path_factory, wheel):
     """Return a `Wine` whose Python has the wheel, with all that its tests need."""
 
-    assert is_in_own_network(), "run: .ci/full windows"
+    assert is_in_own_network(), "run: .ci/full tests/interop/windows"
     with wine.running(tmp_path_factory.mktemp("wine")) as running:
         running.install(f"{wine.windows_path(wheel)}[test,compat]")
         yield running

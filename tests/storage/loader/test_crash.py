@@ -326,7 +326,6 @@ class World:
             assert self.disk.exists(segment.path(OFFSET_INDEX))
 
 
-@pytest.mark.random
 @pytest.mark.parametrize("number", range(SEEDS))
 def test_a_power_loss_at_any_disk_call_leaves_a_valid_log(number: int) -> None:
     world = World(read_seed("KBROKER_CRASH_FIRST_SEED", 0) + number)
@@ -344,7 +343,6 @@ def test_a_power_loss_at_any_disk_call_leaves_a_valid_log(number: int) -> None:
         world.check()
 
 
-@pytest.mark.random
 @pytest.mark.parametrize("number", range(SEEDS // 2))
 def test_a_failed_disk_call_takes_the_log_offline_and_leaves_it_valid(number: int) -> None:
     world = World(read_seed("KBROKER_CRASH_FIRST_SEED", 0) + number)

@@ -8,7 +8,6 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -107,7 +106,6 @@ def hostile_batches(draw: st.DrawFn) -> bytes:
     return sealed(bytes(header), payload)
 
 
-@pytest.mark.random
 def test_a_malformed_batch_is_refused_with_a_storage_error_or_is_readable() -> None:
     outcomes: set[str] = set()
 
@@ -141,7 +139,6 @@ def test_a_batch_decoded_at_once_has_the_same_records_or_is_refused_alike(batch:
     assert at_once == one_by_one
 
 
-@pytest.mark.random
 def test_a_log_stays_usable_after_accepting_or_refusing_any_malformed_batch() -> None:
     """Accepted batches are searched, read and recovered."""
     outcomes: set[str] = set()

@@ -449,7 +449,6 @@ class Replicas(RuleBasedStateMachine):
 
 
 @pytest.mark.slow
-@pytest.mark.random
 def test_three_replicas_lose_no_acknowledged_record_under_any_order_of_events() -> None:
     Replicas.seen_in_all.clear()
     expected = {"acknowledged", "truncated", "lost", "ISR of 1", "ISR of 2", "ISR of 3"}

@@ -1,5 +1,7 @@
 """Drills real processes."""
 
+# needs: timeout
+
 import json
 import os
 import shutil

@@ -1,5 +1,7 @@
 """Which certificates are trusted, in handshakes between two of kbroker's contexts."""
 
+# needs: openssl
+
 import _ssl
 import shutil
 import socket

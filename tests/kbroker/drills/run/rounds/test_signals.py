@@ -1,5 +1,7 @@
 """Which of a service's processes get a signal."""
 
+# needs: node timeout
+
 import shutil
 import signal
 import sys

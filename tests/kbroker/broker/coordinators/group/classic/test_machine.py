@@ -347,7 +347,6 @@ def stored_view(shard: GroupShard) -> object:
 
 
 @pytest.mark.slow
-@pytest.mark.random
 def test_group_invariants_hold_under_random_client_actions_and_log_failures() -> None:
     GroupMachine.seen.clear()
     run_state_machine_as_test(
