@@ -1,22 +1,27 @@
+import java.lang.reflect.Field;
 import java.time.Duration;
-import java.util.ArrayList;
-import java.util.HashMap;
+import java.util.Collection;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.locks.LockSupport;
 
 import org.apache.kafka.clients.consumer.CommitFailedException;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
+import org.apache.kafka.clients.consumer.internals.ShareCompletedFetch;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.errors.TransactionAbortableException;
+import org.apache.kafka.common.message.ShareFetchResponseData;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
@@ -43,7 +48,7 @@ public final class Workers {
     static final StringSerializer WRITER = new StringSerializer();
     static final StringDeserializer READER = new StringDeserializer();
 
-    static final Set<String> accepted = ConcurrentHashMap.newKeySet();
+    static final Set<Position> accepted = ConcurrentHashMap.newKeySet();
     static String bootstrap;
     static volatile boolean isFinishing;
 
@@ -146,33 +151,91 @@ public final class Workers {
     }
 
     /**
-     * Accepts records. One is "repeated" if it arrives after its acceptance and is accepted again.
+     * Accepts records. One is "repeated" if it is fetched after its acceptance and is accepted again.
      *
-     * <p>Neither proves a fault alone: a consumer can poll a record that it has fetched from an earlier
-     * leader, and brokers confirm any acknowledgement below the start offset. A slow member can meet both.
+     * <p>Neither proves a fault alone: a deposed leader can still hand out the record, and brokers confirm
+     * the late acknowledgement of an earlier fetch if it is below the start offset.
      */
     static void accept(boolean isSlow) {
         var settings = config("group.id=share", "max.poll.records=2");
         try (var consumer = new KafkaShareConsumer<>(settings, READER, READER)) {
+            var fetches = new Fetches(consumer);
             consumer.subscribe(List.of("in"));
             while (true) {
-                Map<Integer, List<String>> numbers = new HashMap<>();
-                Set<String> repeated = new HashSet<>();
-                for (var record : consumer.poll(POLL)) {
-                    numbers.computeIfAbsent(record.partition(), partition -> new ArrayList<>()).add(record.value());
+                var records = consumer.poll(POLL);
+                if (records.isEmpty()) continue;
+                Set<Position> repeated = new HashSet<>();
+                for (var record : records) {
                     System.out.println("delivered " + record.value());
-                    if (!isSlow && accepted.contains(record.value())) repeated.add(record.value());
+                    if (fetches.wasAccepted(Position.of(record))) repeated.add(Position.of(record));
                 }
-                if (numbers.isEmpty()) continue;
                 if (isSlow) dawdle();
                 consumer.commitSync().forEach((partition, error) -> {
                     if (error.isPresent()) return;
-                    for (String number : numbers.getOrDefault(partition.partition(), List.of())) {
-                        accepted.add(number);
-                        System.out.println((repeated.contains(number) ? "repeated " : "accepted ") + number);
+                    for (var record : records.records(partition.topicPartition())) {
+                        var position = Position.of(record);
+                        accepted.add(position);
+                        System.out.println((repeated.contains(position) ? "repeated " : "accepted ") + record.value());
                     }
                 });
             }
+        }
+    }
+
+    record Position(int partition, long offset) {
+        static Position of(ConsumerRecord<?, ?> record) {
+            return new Position(record.partition(), record.offset());
+        }
+    }
+
+    /**
+     * Notes which records had been accepted already when a share consumer fetched them.
+     *
+     * <p>A record can wait in a slow member's buffer for seconds before a poll returns it, and the public API
+     * does not say when it arrived. So this replaces the queue of that buffer.
+     */
+    static final class Fetches extends ConcurrentLinkedQueue<ShareCompletedFetch> {
+        private final Map<Position, Boolean> wasAccepted = new ConcurrentHashMap<>();
+
+        Fetches(KafkaShareConsumer<?, ?> consumer) {
+            Object buffer = read(read(consumer, "delegate"), "fetchBuffer");
+            try {
+                field(buffer, "completedFetches").set(buffer, this);
+            } catch (ReflectiveOperationException error) {
+                throw new IllegalStateException(error);
+            }
+        }
+
+        @Override
+        public boolean addAll(Collection<? extends ShareCompletedFetch> fetches) {
+            for (var fetch : fetches) {
+                var response = (ShareFetchResponseData.PartitionData) read(fetch, "partitionData");
+                for (var range : response.acquiredRecords()) {
+                    for (long offset = range.firstOffset(); offset <= range.lastOffset(); offset++) {
+                        var position = new Position(response.partitionIndex(), offset);
+                        wasAccepted.put(position, accepted.contains(position));
+                    }
+                }
+            }
+            return super.addAll(fetches);
+        }
+
+        boolean wasAccepted(Position position) {
+            return Objects.requireNonNull(wasAccepted.get(position), "a record has bypassed the queue");
+        }
+
+        private static Object read(Object owner, String name) {
+            try {
+                return field(owner, name).get(owner);
+            } catch (ReflectiveOperationException error) {
+                throw new IllegalStateException(error);
+            }
+        }
+
+        private static Field field(Object owner, String name) throws NoSuchFieldException {
+            Field field = owner.getClass().getDeclaredField(name);
+            field.setAccessible(true);
+            return field;
         }
     }
 
