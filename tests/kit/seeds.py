@@ -16,3 +16,9 @@ def slow_after_first(seeds):
     """Return the seeds as pytest's parameters, and mark all but the first as slow."""
     first, *others = seeds
     return [first, *(pytest.param(seed, marks=pytest.mark.slow) for seed in others)]
+
+
+def full_after_first(seeds):
+    """Return the seeds of a costly test as parameters. Only `.ci/full` runs the later ones."""
+    first, *others = seeds
+    return [first, *(pytest.param(seed, marks=pytest.mark.full) for seed in others)]

@@ -119,11 +119,6 @@ KEPT = {
     "nobody restarted a voter that a full disk had ended, while others waited for it": replace(
         QuorumStorm.of(1891354779), release="3.9"
     ),
-    "the model took an offline leader's log for empty": LongStorm(
-        121004,
-        features=(COMPACTED_TRANSACTIONS, FULL_DISK, RANDOM_TURNS),
-    ),
-    "an operator deleted a replica that a reassignment had removed": LongStorm(1174951445),
     "a power loss undid a truncation, and brought back the records of an older epoch": LongStorm(
         34, features=(FULL_DISK,)
     ),
@@ -132,14 +127,9 @@ KEPT = {
     "the same after a power loss": RecordStorm(
         1, (Fault(1.0, "power", 120.0, 3),), 3, features=(DEFAULT_SYNC,), clients=("compaction",)
     ),
-    "replicas were compared while records were still on a slow link": RecordStorm.of(1409, nodes=3),
     "a deposed coordinator told old offsets": ConsumerStorm(
         9, features=(AGE, MISTAKES, RANDOM_TURNS)
     ),
-    "a deposed leader was judged as the latest, whose node was dead": without_overload(
-        2076, nodes=3
-    ),
-    "the same behind a cut": RecordStorm.of(6106, nodes=3),
     "a replica that had led without writing later truncated committed records": AimedStorm(
         232834952,
         (
@@ -170,7 +160,6 @@ KEPT = {
     ),
     "a deposed coordinator acknowledged a commit": RecordStorm.of(6036, nodes=3),
     "a reader without a leader epoch was out of range at a follower": RecordStorm.of(6099, nodes=3),
-    "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),
     "batches stored behind an unacknowledged one made it expire": RecordStorm.of(56, nodes=3),
     "the operator did not format the new disk of a partition's only replica": ConsumerStorm(
         2239752761, (Fault(9.861, "a disk is replaced", 2.279, 4),), features=(OPERATOR, MISTAKES)
@@ -179,9 +168,6 @@ KEPT = {
         RecordStorm.of(972305738, nodes=3),
         release="3.9",
         features=(COMPACTED_TRANSACTIONS, AUTHORIZER, MISTAKES, RANDOM_TURNS),
-    ),
-    "a killed node waited for a thread that the simulator had ended": without_overload(
-        5368, nodes=5
     ),
     "the last check stopped reading at a segment that held only markers": RecordStorm(
         82440645,
@@ -210,18 +196,6 @@ KEPT = {
         nodes=3,
         features=(AUTHORIZER, AGE, MISTAKES, RANDOM_TURNS),
         clients=("more producers", "readers of followers", "lone commits", "group"),
-    ),
-    "a reader did not expect the flipped bit in a batch that compaction had emptied": LongStorm(
-        1766884011, features=(FULL_DISK,)
-    ),
-    "a check expected the election of a replica that a reassignment had deleted": LongStorm(
-        2829723989, features=(FULL_DISK,)
-    ),
-    "a check looked for new records in a replica that a reassignment had deleted": LongStorm(
-        691797542, features=(COMPACTED_TRANSACTIONS, FULL_DISK)
-    ),
-    "a reader did not expect the gap that damage had left in the follower that served it": (
-        LongStorm(190864810, features=(COMPACTED_TRANSACTIONS,))
     ),
     "a start was expected to warn of a gap, though all later segments had been deleted": LongStorm(
         2404525109,
@@ -281,12 +255,6 @@ KEPT = {
     "a directory returned before a full controller had assigned its replicas elsewhere": LongStorm(
         107506232, nodes=4, features=(FULL_DISK, AGE, OPERATOR, MISTAKES), clients=()
     ),
-    "a check expected a future timestamp in a lost segment to hold back retention": LongStorm(
-        3943017576,
-        nodes=4,
-        features=(AUTHORIZER, FULL_DISK, AGE, MISTAKES, BUSY_STARTS),
-        clients=(),
-    ),
     "the operator asked for an unclean election while the replica with records was fenced": (
         RecordStorm(
             966784577,
@@ -319,12 +287,6 @@ KEPT = {
             Fault(0.581, "slow", 12.647, 2),
         ),
         features=(AGE, RANDOM_TURNS),
-    ),
-    "the model dated a marker's expiry by the clock of its writer, which was hours ahead": (
-        replace(
-            RecordStorm.of(33, nodes=3),
-            features=(COMPACTED_TRANSACTIONS, AUTHORIZER, AGE, OPERATOR, BUSY_STARTS, RANDOM_TURNS),
-        )
     ),
     "nobody restarted a node that was still closing its logs when the faults ended": ShareStorm(
         1418048067,
@@ -390,5 +352,47 @@ KEPT = {
         ),
         nodes=4,
         features=(OPERATOR, MISTAKES, BUSY_STARTS, DEFAULT_SYNC, RANDOM_TURNS),
+    ),
+}
+# Further seeds of those kinds, with all their drawn faults, in which the simulation itself was
+# wrong. They take long, so only `.ci/full` runs them.
+FALSE_ALARMS = {
+    "the model took an offline leader's log for empty": LongStorm(
+        121004,
+        features=(COMPACTED_TRANSACTIONS, FULL_DISK, RANDOM_TURNS),
+    ),
+    "an operator deleted a replica that a reassignment had removed": LongStorm(1174951445),
+    "replicas were compared while records were still on a slow link": RecordStorm.of(1409, nodes=3),
+    "a deposed leader was judged as the latest, whose node was dead": without_overload(
+        2076, nodes=3
+    ),
+    "the same behind a cut": RecordStorm.of(6106, nodes=3),
+    "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),
+    "a killed node waited for a thread that the simulator had ended": without_overload(
+        5368, nodes=5
+    ),
+    "a reader did not expect the flipped bit in a batch that compaction had emptied": LongStorm(
+        1766884011, features=(FULL_DISK,)
+    ),
+    "a check expected the election of a replica that a reassignment had deleted": LongStorm(
+        2829723989, features=(FULL_DISK,)
+    ),
+    "a check looked for new records in a replica that a reassignment had deleted": LongStorm(
+        691797542, features=(COMPACTED_TRANSACTIONS, FULL_DISK)
+    ),
+    "a reader did not expect the gap that damage had left in the follower that served it": (
+        LongStorm(190864810, features=(COMPACTED_TRANSACTIONS,))
+    ),
+    "a check expected a future timestamp in a lost segment to hold back retention": LongStorm(
+        3943017576,
+        nodes=4,
+        features=(AUTHORIZER, FULL_DISK, AGE, MISTAKES, BUSY_STARTS),
+        clients=(),
+    ),
+    "the model dated a marker's expiry by the clock of its writer, which was hours ahead": (
+        replace(
+            RecordStorm.of(33, nodes=3),
+            features=(COMPACTED_TRANSACTIONS, AUTHORIZER, AGE, OPERATOR, BUSY_STARTS, RANDOM_TURNS),
+        )
     ),
 }

@@ -802,6 +802,7 @@ def _first_failure(mutant: Mutant, *tests: str, **variables: str) -> Found:
     """Run tests against the mutant. Return how many ran, and the one that failed."""
     with broken(mutant) as directory:
         command = [sys.executable, "-m", "pytest", "-x", "-q", "-p", "no:cacheprovider", *tests]
+        command += ["-m", "full or not full"]  # a directed test may need any of its seeds
         environment = {**os.environ, **variables, "PYTHONPATH": directory}
         said = subprocess.run(
             command, cwd=directory, env=environment, capture_output=True, text=True

@@ -23,7 +23,7 @@ from kbroker.broker.handlers import list_offsets, old_fetch
 from kbroker.broker.log_dirs.maintenance import Maintenance
 from kbroker.broker.partitions.partition import Partition
 from kbroker.storage.log.unified_log import Log
-from tests.kit.seeds import slow_after_first
+from tests.kit.seeds import full_after_first
 
 from .checks.audit import table, uncompared
 from .checks.model import Model, Violation
@@ -37,7 +37,7 @@ from .faults.features import (
     RANDOM_TURNS,
 )
 from .faults.mistakes import NEW_DISKS, OF_NODES
-from .kept import KEPT
+from .kept import FALSE_ALARMS, KEPT
 from .storm import AUDITED_SEEDS, SEEDS, failure, shrunk
 from .storms.aimed_storm import AimedStorm
 from .storms.consumer_storm import ConsumerStorm
@@ -73,7 +73,13 @@ def test_simulations_that_once_found_a_bug_now_pass(storm: RecordStorm) -> None:
     assert failure(storm) is None
 
 
-@pytest.mark.parametrize("seed", slow_after_first([3001, 3002]))
+@pytest.mark.full
+@pytest.mark.parametrize("storm", FALSE_ALARMS.values(), ids=FALSE_ALARMS.keys())
+def test_seeds_that_once_raised_a_false_alarm_now_pass(storm: RecordStorm) -> None:
+    assert failure(storm) is None
+
+
+@pytest.mark.parametrize("seed", full_after_first([3001, 3002]))
 def test_three_node_fault_simulations_violate_no_invariant(seed: int) -> None:
     assert failure(RecordStorm(seed, nodes=3)) is None
 
@@ -83,7 +89,7 @@ def test_a_three_node_fault_simulation_as_3_9_violates_no_invariant():
     assert failure(storm) is None
 
 
-@pytest.mark.parametrize("seed", slow_after_first([1, 2, 3]))
+@pytest.mark.parametrize("seed", full_after_first([1, 2, 3]))
 @pytest.mark.parametrize("first", [0, 15])
 def test_long_lives_with_damaged_files_violate_no_invariant(first, seed):
     assert failure(LongStorm(first + seed).with_drawn_features()) is None
@@ -193,7 +199,7 @@ def test_faults_aimed_at_pending_writes_violate_no_invariant() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", full_after_first([1, 2, 3]))
 def test_consumer_group_fault_simulations_violate_no_invariant(seed):
     assert failure(ConsumerStorm(seed)) is None
 
@@ -204,13 +210,13 @@ def test_a_consumer_group_fault_simulation_as_3_9_violates_no_invariant():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", full_after_first([1, 2]))
 def test_share_group_fault_simulations_violate_no_invariant(seed):
     assert failure(ShareStorm(seed)) is None
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 3])
+@pytest.mark.parametrize("seed", full_after_first([1, 3]))
 def test_streams_group_fault_simulations_violate_no_invariant(seed):
     assert failure(StreamsStorm(seed)) is None
 
@@ -231,7 +237,7 @@ if "KBROKER_STORM_S" in os.environ:
     KINDS["of a quorum as 3.9"] = lambda seed: replace(QuorumStorm.of(seed), release="3.9")
 
 
-@pytest.mark.parametrize("seed", slow_after_first([1, 2, 3]))
+@pytest.mark.parametrize("seed", full_after_first([1, 2, 3]))
 @pytest.mark.parametrize("kind", [QuorumStorm, RecordStorm])
 def test_quorum_and_record_simulations_with_fixed_seeds_violate_no_invariant(kind, seed):
     assert failure(kind.of(seed)) is None

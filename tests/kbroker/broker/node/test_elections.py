@@ -15,7 +15,7 @@ from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsResponse,
     TopicRequest,
 )
-from tests.kit.seeds import slow_after_first
+from tests.kit.seeds import full_after_first
 from tests.sim.simulator.cluster import simulate
 
 from .replicated import (
@@ -99,7 +99,7 @@ async def left_without_a_leader(cluster: SimCluster) -> tuple[int, int]:
     return first.leader, other
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_preferred_leader_is_elected_on_request(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -122,7 +122,7 @@ def test_a_preferred_leader_is_elected_on_request(seed: int) -> None:
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_requested_unclean_election_picks_an_out_of_sync_replica_and_loses_records(
     seed: int,
 ) -> None:
@@ -140,7 +140,7 @@ def test_a_requested_unclean_election_picks_an_out_of_sync_replica_and_loses_rec
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_returning_preferred_leader_is_reelected_by_the_imbalance_check(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -165,7 +165,7 @@ def test_a_returning_preferred_leader_is_reelected_by_the_imbalance_check(seed: 
     simulate(story, nodes=NODES, settings=balanced, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_enabling_unclean_election_gives_a_leaderless_partition_a_leader(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         gone, other = await left_without_a_leader(cluster)

@@ -7,7 +7,7 @@ import trio
 
 from kbroker.client.admin.cluster_state import ElectionType
 from kbroker.wire.errors import ErrorCode
-from tests.kit.seeds import slow_after_first
+from tests.kit.seeds import full_after_first
 from tests.sim.checks.model import Model
 from tests.sim.clients.common import Context, read
 from tests.sim.clients.producer import Producer
@@ -38,7 +38,7 @@ WHERE = (TOPIC, 0)
 LIMIT_S = 300.0
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_an_idempotent_producer_writes_once_and_in_order_over_three_failovers(seed: int) -> None:
     """It has five batches in flight, some of which are truncated."""
 
@@ -114,7 +114,7 @@ def test_writes_resume_within_a_second_when_the_leader_and_controller_node_is_ki
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_failover_is_fast_and_loses_nothing_with_minutes_of_clock_skew(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         for node in cluster.nodes:

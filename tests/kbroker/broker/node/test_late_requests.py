@@ -7,7 +7,7 @@ import pytest
 import trio
 
 from kbroker.wire.api_keys import ApiKey
-from tests.kit.seeds import slow_after_first
+from tests.kit.seeds import full_after_first
 from tests.sim.checks.replicas import Replicas
 from tests.sim.simulator.cluster import DATA, PORT, simulate
 
@@ -74,7 +74,7 @@ def lives(cluster: SimCluster) -> dict[int, int]:
     return {each.broker_id: each.epoch for each in image.brokers.values() if each.is_active}
 
 
-@pytest.mark.parametrize("seed", slow_after_first(range(1, 4)))
+@pytest.mark.parametrize("seed", full_after_first(range(1, 4)))
 def test_replaying_old_inter_node_requests_loses_no_record_and_fences_no_broker(seed: int) -> None:
     """In any order, after a kill and a stop of the active controller, while records are written."""
 
@@ -143,7 +143,7 @@ def test_a_late_registration_of_a_killed_broker_does_not_replace_its_new_one(
     simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(range(1, 4)))
+@pytest.mark.parametrize("seed", full_after_first(range(1, 4)))
 def test_a_new_controller_rejects_stale_registrations_before_the_first_heartbeats(
     seed: int,
 ) -> None:

@@ -32,7 +32,7 @@ from kbroker.wire.messages.sync_group import (
     SyncGroupRequestAssignment,
     SyncGroupResponse,
 )
-from tests.kit.seeds import slow_after_first
+from tests.kit.seeds import full_after_first
 from tests.sim.checks.model import Model
 from tests.sim.clients.common import Context, commit_alone, consume
 from tests.sim.clients.producer import Producer
@@ -185,7 +185,7 @@ def patient(node_id: int) -> dict[str, str]:
     return {**settings(node_id), "offsets.commit.timeout.ms": "200000"}
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_members_and_offsets_stay_when_the_coordinator_is_killed(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -219,7 +219,7 @@ def test_members_and_offsets_stay_when_the_coordinator_is_killed(seed: int) -> N
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_controlled_shutdown_moves_group_members_to_the_next_coordinator_at_once(
     seed: int,
 ) -> None:
@@ -244,7 +244,7 @@ def test_a_controlled_shutdown_moves_group_members_to_the_next_coordinator_at_on
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_an_isolated_coordinators_unreplicated_commit_is_never_acknowledged_or_visible(
     seed: int,
 ) -> None:
@@ -331,7 +331,7 @@ def test_a_topic_deleted_during_a_coordinator_failover_has_no_offsets_when_recre
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_group_rebalances_and_commits_while_its_coordinator_moves(seed: int) -> None:
     """The model checks that no commit is lost, no offset decreases, and no partition has two
     owners.

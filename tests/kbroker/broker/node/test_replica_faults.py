@@ -19,7 +19,7 @@ from kbroker.wire.messages.fetch import (
     FetchTopic,
     ReplicaState,
 )
-from tests.kit.seeds import slow_after_first
+from tests.kit.seeds import full_after_first
 from tests.sim.simulator.cluster import DATA, simulate
 
 from .replicated import (
@@ -191,7 +191,7 @@ async def follow(
     return ErrorCode(response.responses[0].partitions[0].error_code)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_replica_fetch_with_a_stale_broker_epoch_does_not_commit_records(seed: int) -> None:
     """It claims records that the follower may have lost in a restart."""
 

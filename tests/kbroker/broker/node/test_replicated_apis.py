@@ -31,7 +31,7 @@ from kbroker.wire.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
-from tests.kit.seeds import slow_after_first
+from tests.kit.seeds import full_after_first
 from tests.sim.simulator.cluster import simulate
 
 from .replicated import (
@@ -73,7 +73,7 @@ async def delete_records(
     return (await ask(cluster, node_id, request, DeleteRecordsResponse)).topics[0].partitions[0]
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_new_leader_never_returns_a_lower_latest_offset_than_the_old_one(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -101,7 +101,7 @@ def test_a_new_leader_never_returns_a_lower_latest_offset_than_the_old_one(seed:
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_delete_records_reaches_all_replicas_and_survives_a_failover(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -152,7 +152,7 @@ def in_racks(node_id: int) -> dict[str, str]:
     }
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_consumer_reads_from_the_replica_in_its_rack(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -276,7 +276,7 @@ def test_per_broker_configs_can_be_altered_on_every_node() -> None:
 
 
 @pytest.mark.parametrize("replicas", [[3, 2, 4], [3, 4]], ids=["follows", "is gone"])
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_produce_waiting_for_replicas_gets_the_new_leader_after_a_reassignment(
     seed: int, replicas: list[int]
 ) -> None:

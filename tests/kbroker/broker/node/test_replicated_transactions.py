@@ -15,7 +15,7 @@ from kbroker.wire.messages.list_transactions import (
     ListTransactionsResponse,
 )
 from tests.kbroker.broker.transactional import EXPLICIT, Producer, read_committed
-from tests.kit.seeds import slow_after_first
+from tests.kit.seeds import full_after_first
 from tests.sim.simulator.broker import Caller
 from tests.sim.simulator.cluster import DATA, PORT, simulate
 
@@ -262,7 +262,7 @@ async def add_offsets(producer: Producer) -> ErrorCode:
     return ErrorCode(answer.error_code)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(range(3)))
+@pytest.mark.parametrize("seed", full_after_first(range(3)))
 def test_a_new_coordinator_completes_a_transaction_that_the_old_one_committed(seed: int) -> None:
     """A leader is paused until the coordinator that would send it the marker is dead."""
 

@@ -9,7 +9,7 @@ from kbroker.client.admin import configs, topics
 from kbroker.client.errors import BrokerError
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from kbroker.wire.errors import ErrorCode
-from tests.kit.seeds import slow_after_first
+from tests.kit.seeds import full_after_first
 from tests.sim.simulator.cluster import PORT, simulate
 
 from .replicated import (
@@ -35,7 +35,7 @@ SETTLED_S = 2.0
 LIMIT_S = 100.0
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_record_with_acks_all_is_on_every_replica_and_survives_a_killed_leader(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -62,7 +62,7 @@ def test_a_record_with_acks_all_is_on_every_replica_and_survives_a_killed_leader
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_an_isolated_leader_truncates_its_unreplicated_records_when_it_returns(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -129,7 +129,7 @@ def test_below_min_isr_acks_all_is_rejected_and_acks_1_is_accepted() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_controlled_shutdown_hands_over_leadership_before_the_broker_exits(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -153,7 +153,7 @@ def test_a_controlled_shutdown_hands_over_leadership_before_the_broker_exits(see
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_the_offsets_topic_is_not_created_until_there_are_enough_brokers(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready(1, 2)

@@ -29,7 +29,7 @@ from kbroker.wire.messages.remove_raft_voter import (
 from kbroker.wire.response_errors import error_codes
 from tests.kbroker.broker.node.several import NODES, brokers_of, leader, leader_of, settings
 from tests.kbroker.broker.node.transacting import calling
-from tests.kit.seeds import slow_after_first
+from tests.kit.seeds import full_after_first
 from tests.sim.simulator.cluster import DATA, HERE, Node, SimCluster, simulate
 
 if TYPE_CHECKING:
@@ -64,7 +64,7 @@ def assert_logs_agree(nodes: Iterable[Node]) -> None:
     assert all(longer.startswith(shorter) for shorter, longer in pairwise(logs))
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_topic_that_one_node_creates_is_known_to_all(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -81,7 +81,7 @@ def test_a_topic_that_one_node_creates_is_known_to_all(seed: int) -> None:
     simulate(story, nodes=NODES, settings=settings, seed=seed)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_topic_creation_continues_when_the_active_controller_is_killed(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -144,7 +144,7 @@ def test_an_active_controller_hands_over_quickly_in_a_controlled_shutdown() -> N
     simulate(story, nodes=NODES, settings=settings)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_a_request_to_a_paused_controller_is_retried_at_its_successor(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -403,7 +403,7 @@ async def until_voters(cluster: SimCluster, through: int, directories: dict[int,
             await trio.sleep(0.1)
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 def test_controllers_auto_join_a_standalone_quorum_and_survive_losing_its_first_voter(
     seed: int,
 ) -> None:

@@ -10,7 +10,7 @@ import trio
 
 from kbroker.client.admin import cluster_state
 from tests.kbroker.broker.node.several import NODES, brokers_of, leader, settings
-from tests.kit.seeds import slow_after_first
+from tests.kit.seeds import full_after_first
 from tests.sim.simulator.cluster import simulate
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ async def some_nodes(cluster: SimCluster) -> tuple[Node, Node, Node]:
     return active, second, third
 
 
-@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
+@pytest.mark.parametrize("seed", full_after_first(SEEDS))
 @pytest.mark.parametrize("leads", [True, False])
 def test_a_broker_whose_process_is_gone_is_fenced_at_once(seed: int, leads: bool) -> None:
     async def story(cluster: SimCluster) -> None:
