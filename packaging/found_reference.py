@@ -1,4 +1,4 @@
-"""Renders the lists of docs/found.md from the table of known bugs."""
+"""Renders the lists of docs/client-bugs.md from the table of known bugs."""
 
 import textwrap
 from typing import TYPE_CHECKING

@@ -143,7 +143,7 @@ def documents() -> Iterator[tuple[Path, str]]:
             "commands": command_reference.commands(),
         },
         "configuration.md": {"keys": reference()},
-        "found.md": found_reference.lists(),
+        "client-bugs.md": found_reference.lists(),
         "metrics.md": metric_tables(),
         "drill-faults.md": drill_reference.tables(),
     }

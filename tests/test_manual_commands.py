@@ -175,7 +175,7 @@ def test_the_table_of_sizes_explains_every_size():
 def test_every_program_that_a_finding_is_repeated_with_exists():
     from tests.interop.programs.catalogue import PROGRAMS
 
-    page = {"found.md": pages()["docs/found.md"]}
+    page = {"client-bugs.md": pages()["docs/client-bugs.md"]}
     found = found_in(page, r"(?:`|\.programs )([a-z][\w-]*) --only")
     named = {name for _, name in found}
     assert named - set(PROGRAMS) == set()

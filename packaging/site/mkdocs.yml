@@ -87,6 +87,7 @@ nav:
           - The web console: console.md
           - Moving topics: moving.md
           - Moving to Apache Kafka: outgrowing.md
+          - Repairing a data directory: repairs.md
           - Troubleshooting: troubleshooting.md
   - Guides:
       - guides/high-availability.md
@@ -105,6 +106,7 @@ nav:
       - APIs: apis.md
       - Drills: drill-reference.md
       - Faults in drills: drill-faults.md
+      - Reports of failed tests: test-reports.md
       - Differences: differences.md
       - Kafka releases: releases.md
       - Groups: groups.md
@@ -112,6 +114,7 @@ nav:
       - Metrics: metrics.md
       - Durability: durability.md
       - What drills have found: found.md
+      - Known bugs of clients: client-bugs.md
       - Benchmarks: benchmarks.md
       - Limits to expect: limits.md
       - Changelog: repository/CHANGELOG.md
@@ -122,6 +125,7 @@ nav:
       - Verification: internals/verification.md
       - The checker, chaos and drills: internals/checker.md
       - Details of compatibility: internals/fidelity.md
+      - Syncs and recovery: internals/recovery.md
       - The host process: internals/host.md
       - Packaging: internals/packaging.md
       - Running the benchmarks: repository/tests/bench/README.md

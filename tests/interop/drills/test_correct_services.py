@@ -27,34 +27,34 @@ UNREACHABLE = {
     services.confluent_kafka: NEED_TRANSACTIONS | NEED_WRITES,
 }
 
-# The scenarios that a client fails with any settings: see docs/found.md.
+# The scenarios that a client fails with any settings: see docs/client-bugs.md.
 FAILED = {services.kafkajs: ["idle+first-node-silent"]}
 
-# The faults at which a client loses records in any scenario, in this version: see docs/found.md.
+# The faults at which this version of a client loses records in any scenario (docs/client-bugs.md).
 LOSING = {services.confluent_kafka: {"format-1"}}
 
 # The faults after which a service is rightly warned, in any scenario.
 WARNED = {
     services.spring_kafka: {
-        "damaged-batch",  # it never seeks past it: see docs/found.md
+        "damaged-batch",  # it never seeks past it: see docs/client-bugs.md
         "binary-key",  # it reads its keys as strings
     },
     services.kafka_streams: {
         "binary-key",  # it reads its keys as strings
         *("no-timestamps", "format-0"),  # it stops at a record without a timestamp
-        "recreated-input",  # it stops committing: see docs/found.md
+        "recreated-input",  # it stops committing: see docs/client-bugs.md
         # An order that comes again is added to its total again.
         *("upstream-duplicates", "expired-offsets", "rewound-offsets", "deleted-group"),
     },
     # librdkafka commits no offset below its last commit, and misreads the old formats in this
-    # version: see docs/found.md.
+    # version: see docs/client-bugs.md.
     services.confluent_kafka: {"recreated-input", "format-0", "format-1"},
     # After UNKNOWN_MEMBER_ID to a join, it keeps its partitions until the next assignment has come.
     # A commit that waited for that rebalance is then one for another member's partition.
     services.franz_go: {"rebalance-timeout"},
     services.kafkajs: {
         *("snappy", "snappy-raw", "lz4", "zstd"),  # each needs a plugin
-        "unclean-election",  # it sends no leader epochs: see docs/found.md
+        "unclean-election",  # it sends no leader epochs: see docs/client-bugs.md
         # A mirror lacks the markers of earlier rounds, so its offsets are lower. KafkaJS keeps its
         # position until it rejoins, and only then handles the records that it has passed.
         "mirror-failover",
@@ -95,7 +95,7 @@ def test_a_correct_service_passes_the_essential_faults_and_a_default_search(serv
 
 
 def test_the_kafka_python_service_passes_the_essential_faults(round_number):
-    # A search would reach `empty-markers`, at which kafka-python always fails: see docs/found.md.
+    # A search would reach `empty-markers`, where kafka-python always fails (docs/client-bugs.md).
     report = drill(services.with_orders(services.kafka_python), order=round_number, budget=0).report
 
     assert not report.has_failed

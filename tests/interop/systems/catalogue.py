@@ -88,7 +88,7 @@ def prepare(name, faulty="", folder="."):
         "seed": "seed.jsonl",
         "expect": "exactly-once",
         **({"invariant": system.invariant} if system.invariant else {}),
-        # aiokafka's extension fails on a fetch with two formats: see docs/found.md.
+        # aiokafka's extension fails on a fetch with two formats: see docs/client-bugs.md.
         "env": {"BUG": faulty, "STORE": STORE, "AIOKAFKA_NO_EXTENSIONS": "1"},
         "services": {
             service: {"command": [*command, service], **table}

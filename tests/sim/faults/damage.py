@@ -97,7 +97,7 @@ class Damages:
         )
 
     def remove_invalid(self, node: Node, directory: str) -> None:
-        """Delete a partition's directory on a stopped node, as docs/durability.md advises."""
+        """Delete a partition's directory on a stopped node, as docs/repairs.md advises."""
         if not node.disk.exists(directory):
             return  # a reassignment has removed the replica
         self._model.remark(f"an operator deletes {directory} on {node.name}")

@@ -175,7 +175,7 @@ class Mistakes:
                         await self._elect_the_longest(history)
 
     async def _elect_the_longest(self, history: History) -> None:
-        """Choose the successor of an emptied leader, as docs/differences.md advises."""
+        """Choose the successor of an emptied leader, as docs/repairs.md advises."""
         topic, index = history.where
         ends = {node_id: each.files.end_offset for node_id, each in history.replicas.items()}
         replicas = sorted(history.state.replicas, key=lambda each: (-ends.get(each, 0), each))

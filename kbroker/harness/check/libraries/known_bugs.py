@@ -1,4 +1,4 @@
-"""The known bugs in published client libraries, used by reports, docs/found.md and tests.
+"""The known bugs in published client libraries, used by reports, docs/client-bugs.md and tests.
 
 If two entries match a finding, the first wins.
 """
@@ -564,7 +564,7 @@ _FROM_SOURCE: Final = (
     ),
 )
 
-# By the names of their markers in docs/found.md.
+# By the names of their markers in docs/client-bugs.md.
 SECTIONS: Final = {
     "bugs": (*_BUGS, *_OF_EXAMPLES),
     "documented": _DOCUMENTED,

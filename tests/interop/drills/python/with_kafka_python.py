@@ -2,7 +2,7 @@
 
 The invoices and offsets of each poll are in one transaction. If its commit fails, it is aborted and
 the orders are read again. If a write or the abort fails, or the transaction hangs, the process
-ends, and is restarted. It cannot pass `empty-markers`: see docs/found.md.
+ends, and is restarted. It cannot pass `empty-markers`: see docs/client-bugs.md.
 """
 
 import json

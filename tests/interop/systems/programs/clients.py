@@ -2,7 +2,7 @@
 
 `handle` takes an event, and returns or yields the pairs of topic and event to write. Offsets are
 committed after those writes. Any error ends the process, which the drill then restarts.
-kafka-python and aiokafka cannot pass `empty-markers`: see docs/found.md.
+kafka-python and aiokafka cannot pass `empty-markers`: see docs/client-bugs.md.
 """
 
 import asyncio
@@ -121,7 +121,7 @@ def with_transactions(topics, handle, *, skips_aborted=False):
             transact(consumer, [], ends)
 
     name = f"{GROUP}-{os.environ['KBROKER_DRILL_INSTANCE']}"
-    # Or librdkafka can hang after the group's coordinator has restarted: see docs/found.md.
+    # Or librdkafka can hang after the group's coordinator has restarted: see docs/client-bugs.md.
     producer = Producer(LIBRDKAFKA | {"transactional.id": name, "connections.max.idle.ms": 5000})
     producer.init_transactions()
     _consume_with_librdkafka(topics, work)

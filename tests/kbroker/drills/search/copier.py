@@ -77,7 +77,7 @@ def main():
     writing = {"enable.idempotence": True}
     if IS_TRANSACTIONAL:
         writing["transactional.id"] = f"copier-{os.environ['KBROKER_DRILL_INSTANCE']}"
-        # Without it, librdkafka can hang after a restart of the brokers: see docs/found.md.
+        # Without it, librdkafka can hang after a restart of the brokers: see docs/client-bugs.md.
         writing["connections.max.idle.ms"] = 5000
     consumer, producer = Consumer(SERVERS | reading), Producer(SERVERS | writing)
     if IS_TRANSACTIONAL:
