@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from tests.bench.parts import PARTS, USERS_PAGE
+from tests.bench.parts import PARTS
 from tests.bench.rows import table
 
 if TYPE_CHECKING:
@@ -63,8 +63,7 @@ def write(repository: Path, name: str, measured: Measured) -> None:
     )
     rows = [each for each in part.rows if each.is_on_page]
     content = f"{table(measured.samples, rows)}\n\n{caption}"
-    if part.page == USERS_PAGE:
-        draw(measured, page.parent / "plots")  # first, so that a failed part keeps its table
+    draw(measured, repository / "docs/plots")  # first, so that a failed part keeps its table
     page.write_text(f"{head}{begin}\n{content}\n{end}{tail}", "utf-8")
 
 

@@ -187,6 +187,7 @@ PARTS = {
             _row("keyed.ping", "longest ping during a batch of 1 MB", "ms", 1, limit=10),
             _row("keyed.uncompiled", "an ordinary topic, installed without a compiler", "CPU-s"),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "producers": Part(
         f"In a cell, a new producer writes {_FULL.codec_small_records:,} JSON values of 100 B or "
@@ -199,6 +200,7 @@ PARTS = {
             _row("producers.median", "CPU over Apache Kafka's: the median cell", "x"),
             _row("producers.worst", "the worst cell", "x", limit=1.5),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "requests": Part(
         "The load comes from 50 connections, each with one request in flight. A Produce or Fetch "
@@ -220,6 +222,7 @@ PARTS = {
             _row("cold.rate", "read 2 GB that is not in the page cache", "MB/s", 0),
             *_p99("cold", "during that read"),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "stalls": Part(
         "One client asks for a large response that is not cached, while another sends ApiVersions "
@@ -314,6 +317,7 @@ PARTS = {
             _row("cleaning.cpu", "compact 1 GB: CPU", "CPU-s", 1, ratio=1),
             *_p99("cleaning", "during compaction"),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "groups": Part(
         "Idle members use KIP-848, and each sends a heartbeat every five seconds. Ten Java share "
@@ -323,6 +327,7 @@ PARTS = {
             _row("consumer-group.rss", "1,000 idle members: added memory", "MB", 1, limit=20),
             *_work("share", "share consumers", 1, 0.5),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "security": Part(
         f"Brokers and clients have RSA 2048 certificates. One GB warms the broker up. {_PAIRED}",
@@ -332,6 +337,7 @@ PARTS = {
             _row("handshakes", "1,000 TLS handshakes at once", "s", 1),
             *_cost("acls", "10,000 ACLs", 1.05),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "series": Part(
         "A figure is the median of 20 tests, after ten to warm up. The last row is that of ten.",
@@ -360,6 +366,7 @@ PARTS = {
             _row("registry.memory", "memory that `--registry` adds", "MB", 0, limit=40),
             _row("registry.lookup", "lookup by id among 10,000 schemas, over 100", "x", limit=1.2),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "checker": Part(
         "A figure is the median ratio of three pairs of runs with and without `--check`, each "
@@ -369,6 +376,7 @@ PARTS = {
             _row("check.consume", "time to consume", "x", limit=2),
             _row("check.keyed", "CPU if every record has a different key", "x", limit=2),
         ),
+        page=CONTRIBUTORS_PAGE,
     ),
     "reading": Part(
         f"One partition has {_FULL.read_records:,} keyed JSON values of 150 B, in lz4 batches of "

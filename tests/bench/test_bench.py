@@ -162,17 +162,18 @@ def test_a_part_that_fails_keeps_its_table_and_the_next_one_is_written(
     monkeypatch.setattr(command, "_columns", lambda _: [column])
     monkeypatch.setattr(command, "wait_until_quiet", lambda: None)
     monkeypatch.setattr(sys, "argv", ["bench", "--write", "stalls", "checker"])
-    copied_page = copied_pages / USERS_PAGE
-    before = copied_page.read_text().split("<!-- checker -->")[0]
+    copied_page = copied_pages / CONTRIBUTORS_PAGE
+    before = copied_page.read_text()
     with pytest.raises(SystemExit, match="run pip install"):  # the page would name a wrong version
         command.main()
     monkeypatch.setattr(command, "VERSION", "9.9")
     assert command.main() == 1
     assert capsys.readouterr().err.endswith("failed: stalls\n")
     head, rest = copied_page.read_text().split("<!-- checker -->")
-    assert head == before
-    stalls_page = PARTS["stalls"].page
-    assert (copied_pages / stalls_page).read_text() == (REPOSITORY / stalls_page).read_text()
+    assert before.startswith(f"{head}<!-- checker -->")
+    tail = rest.split("<!-- /checker -->")[1]
+    assert "<!-- stalls -->" in tail
+    assert before.endswith(f"<!-- /checker -->{tail}")
     assert "| time to produce | 2 | 7.00 x (7.00 to 7.00) |" in rest
 
 
