@@ -46,9 +46,10 @@ schema for values, which skip it. A byte order mark is dropped, and UTF-16 with 
 to UTF-8. UTF-32 needs --encoding. Any other encoding is sent unchanged unless --encoding names it;
 with --file, that causes a warning.
 
-With --json, records have the form of those in a seed file or an export (docs/control.md).
-Only `value` is required, and `topic` does not choose the topic. An indented object, alone or in an
-array, is sent when its last line arrives.
+With --json, records have the form of those in a seed file or an export (docs/control.md). Only
+`value` is required. Every record goes to TOPIC, even if its `topic` field names another one. An
+object may span several lines, as jq prints it, and may be an item of an array. From a pipe, such an
+object is sent as soon as its last line has arrived.
 
 A line may have at most 64 MiB, and an indented object at most 64 Mi characters. Use `jq -c '.[]'`
 to split a long array into lines.

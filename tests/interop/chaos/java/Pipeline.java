@@ -108,7 +108,7 @@ public final class Pipeline {
             "enable.auto.commit", false,
             "isolation.level", "read_committed");
         var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer());
-        // Without a listener, an eviction can take the partitions away in the middle of a poll: see docs/chaos.md.
+        // Without a listener, an eviction can take the partitions away in the middle of a poll (docs/client-bugs.md).
         consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
             public void onPartitionsAssigned(Collection<TopicPartition> partitions) {}
 

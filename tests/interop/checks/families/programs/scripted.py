@@ -161,7 +161,7 @@ class PythonConsumer:
         self.client = kafka.KafkaConsumer(**config)
         self.choose(topic, assign)
         self.close = self.client.close
-        self.client.partitions_for_topic(topic)  # see the bugs of kafka-python in docs/chaos.md
+        self.client.partitions_for_topic(topic)  # see kafka-python in docs/client-bugs.md
 
     def choose(self, topic, assign):
         if assign:
