@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 
 
 class Limit(Enum):
-    """A loss after damage, or without syncing. docs/durability.md names each."""
+    """A loss after damage, or without syncing.
+
+    docs/durability.md, docs/repairs.md and docs/internals/recovery.md name each.
+    """
 
     LAST_ELIGIBLE = "no intact replica is eligible, and the leader has lost its end"
     LEADER_GAP = "an eligible replica leads with a gap"
