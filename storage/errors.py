@@ -74,6 +74,13 @@ class UnsupportedCompression(StorageError):
     """UNSUPPORTED_COMPRESSION_TYPE: this codec is not allowed or not known here."""
 
 
+class MissingCodec(StorageError):
+    """UNSUPPORTED_COMPRESSION_TYPE: this Python lacks the codec's module.
+
+    The batch may well be intact, so this is none of the errors that readers take for damage.
+    """
+
+
 class CompressionError(StorageError):
     """A compressed stream is corrupt, truncated, or larger than its reader allows.
 

@@ -6,7 +6,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
-import zstandard
 
 from kbroker.compat.behaviour.topic_requests import (
     assert_none,
@@ -69,6 +68,12 @@ class Style:
         return bytes(encoded)
 
 
+def zstd_with_checksum(content: bytes) -> bytes:
+    from kbroker.storage.record.zstd_library import zstd  # the other checks run without it
+
+    return zstd.compress(content, options={zstd.CompressionParameter.checksum_flag: True})
+
+
 TIMESTAMP_STYLES = {
     # Sarama has long left it unset. Kafka computes it from the records.
     "no-max-timestamp": Style(has_max_timestamp=False),
@@ -87,9 +92,7 @@ STYLES = {
         compress=partial(lz4_stream, block_size=0x70, content_checksum=True),
     ),
     "lz4-content-size": Style(codec=Codec.LZ4, compress=partial(lz4_stream, store_size=True)),
-    "zstd-checksum": Style(
-        codec=Codec.ZSTD, compress=zstandard.ZstdCompressor(write_checksum=True).compress
-    ),
+    "zstd-checksum": Style(codec=Codec.ZSTD, compress=zstd_with_checksum),
 }
 
 

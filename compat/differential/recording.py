@@ -22,7 +22,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import zstandard
+from kbroker.storage.errors import CompressionError, MissingCodec
+from kbroker.storage.record.compression import Codec, compress, decompress
 
 from .columns import pack_column, pack_steps, unpack_steps
 from .normal import Names
@@ -48,7 +49,7 @@ SETTINGS = {"node.id": "1", "group.initial.rebalance.delay.ms": "0"}
 
 
 class RecordingError(Exception):
-    """A file that is not a recording, or of another format."""
+    """A file is not a recording, or this installation cannot read it."""
 
 
 @dataclass
@@ -118,9 +119,10 @@ def write(recording: Recording, path: Path) -> None:
         name: pack_column(entry.request for entry in one.transcript)
         for name, one in recording.scenarios.items()
     }
-    compressor = zstandard.ZstdCompressor(level=COMPRESSION_LEVEL)
     first, second = (
-        compressor.compress(json.dumps(line, separators=(",", ":")).encode() + b"\n")
+        compress(
+            Codec.ZSTD, json.dumps(line, separators=(",", ":")).encode() + b"\n", COMPRESSION_LEVEL
+        )
         for line in (document, requests)
     )
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -132,10 +134,12 @@ def read(path: Path) -> Recording:
     data = path.read_bytes()
     try:
         document, *more = (
-            json.loads(zstandard.decompress(frame, UNPACKED_BYTES_MAX)) for frame in _frames(data)
+            json.loads(decompress(Codec.ZSTD, frame, UNPACKED_BYTES_MAX)) for frame in _frames(data)
         )
         found = document["format"]
-    except (zstandard.ZstdError, ValueError, KeyError, TypeError) as error:
+    except MissingCodec as error:
+        raise RecordingError(f"cannot read {path}: {error}") from error
+    except (CompressionError, ValueError, KeyError, TypeError) as error:
         raise RecordingError(f"{path} is not a recording: {error}") from error
     if found not in FORMATS_READ:
         raise RecordingError(f"{path} is of format {found}, not {FORMAT}: record it again")

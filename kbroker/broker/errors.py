@@ -21,6 +21,7 @@ STORAGE_ERRORS: Mapping[type[Exception], ErrorCode] = {
     storage.RecordBatchTooLarge: ErrorCode.RECORD_LIST_TOO_LARGE,
     storage.UnsupportedForMessageFormat: ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT,
     storage.UnsupportedCompression: ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
+    storage.MissingCodec: ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
     storage.CompressionError: ErrorCode.CORRUPT_MESSAGE,
     storage.OutOfOrderSequence: ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
     storage.DuplicateSequence: ErrorCode.DUPLICATE_SEQUENCE_NUMBER,

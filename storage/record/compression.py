@@ -3,7 +3,8 @@
 gzip: RFC 1952, and members may be concatenated. snappy: the stream of snappy-java (a header, then
 chunks of at most 32 KiB, each with its length), or one bare snappy block, which librdkafka writes.
 lz4: one frame with independent blocks (`lz4_frame`). zstd: plain frames. Codec libraries are
-imported when they are first used. Decompression never returns more than `max_bytes`.
+imported when they are first used, and zstd raises MissingCodec on a Python that lacks it.
+Decompression never returns more than `max_bytes`.
 
 The classes that Apache Kafka reads with differ in what they accept behind a stream, and in where a
 stream may be cut off. Each codec here accepts what its class does.
@@ -24,7 +25,7 @@ from kbroker.storage.errors import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Iterator
+    from collections.abc import Iterable, Iterator
 
 Buffer = bytes | bytearray | memoryview
 
@@ -52,15 +53,12 @@ _GZIP_IGNORED_MAX = 18
 # zlib copies the input behind a member's end. So a later member gets this much first, then more.
 _GZIP_INPUT_BYTES = 1024
 
-_ZSTD_MAGIC = 0xFD2F_B528
-_ZSTD_SKIPPABLE = 0x184D_2A50
-# The magics that a frame may begin with: bytes, value and mask of the significant bits.
-_ZSTD_MAGICS = (
-    (_ZSTD_MAGIC.to_bytes(4, "little"), _ZSTD_MAGIC, 0xFFFF_FFFF),
-    (_ZSTD_SKIPPABLE.to_bytes(4, "little"), _ZSTD_SKIPPABLE, 0xFFFF_FFF0),
-)
+_ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
+_ZSTD_SKIPPABLE_MAGICS = [(0x184D_2A50 + each).to_bytes(4, "little") for each in range(16)]
 _ZSTD_FILL_BYTES = (1 << 17) + 3  # zstd-jni's read size
-_ZSTD_BLOCKS_A_PIECE = 16  # passing over them takes about as long as any small piece
+# The library gets this much at a time. That bounds the work for a piece, even if blocks are empty,
+# and what the library copies from behind a frame's end.
+_ZSTD_INPUT_BYTES = 16 * 1024
 
 
 class Codec(IntEnum):
@@ -91,10 +89,9 @@ def compress(codec: Codec, data: Buffer, level: int | None = None) -> bytes:
         case Codec.LZ4:
             return _compress_lz4(data, LZ4_LEVEL_DEFAULT if level is None else level)
         case Codec.ZSTD:
-            import zstandard
+            from .zstd_library import zstd
 
-            zstd = zstandard.ZstdCompressor(level=ZSTD_LEVEL_DEFAULT if level is None else level)
-            return zstd.compress(data)
+            return zstd.compress(data, ZSTD_LEVEL_DEFAULT if level is None else level)
 
 
 def decompress(
@@ -334,69 +331,41 @@ def _compress_lz4(data: Buffer, level: int) -> bytes:
 
 
 def _decompress_zstd(data: Buffer, max_bytes: int, piece_bytes: int) -> Iterator[bytes]:
-    import zstandard
-
-    remaining = max_bytes
-    try:
-        yield from _check_zstd_complete(memoryview(data))
-        with zstandard.ZstdDecompressor().stream_reader(data, read_across_frames=True) as reader:
-            while piece := reader.read(min(remaining + 1, piece_bytes)):
-                remaining -= len(piece)
-                if remaining < 0:
-                    raise _too_large(max_bytes)
-                yield piece
-    except zstandard.ZstdError as error:
-        raise CompressionError(f"zstd: {error}") from error
-
-
-def _check_zstd_complete(view: memoryview) -> Iterator[bytes]:
-    """Raise CompressionError for a truncated stream, which the library would accept.
+    """Decompress frames until the data ends.
 
     As in zstd-jni, truncation is tolerated if a frame ended within the last buffer read.
     """
-    position = 0
-    size = len(view)
-    while position < size:
-        if position:
-            yield b""
-        end = yield from _end_of_zstd_frame(view, position)
-        if end > size:
-            last_fill = (size - 1) // _ZSTD_FILL_BYTES * _ZSTD_FILL_BYTES
-            if position > last_fill:
-                return
-            raise CompressionError("zstd: the stream ends early")
-        position = end
+    from .zstd_library import zstd
+
+    source, position, remaining = memoryview(data), 0, max_bytes
+    size = len(source)
+    while (start := position) < size:
+        _check_zstd_magic(bytes(source[start : start + 4]))
+        frame = zstd.ZstdDecompressor()
+        while not frame.eof:
+            pending = source[position : position + _ZSTD_INPUT_BYTES] if frame.needs_input else b""
+            position += len(pending)
+            try:
+                piece = frame.decompress(pending, min(remaining + 1, piece_bytes))
+            except zstd.ZstdError as error:
+                raise CompressionError(f"zstd: {error}") from error
+            if position == size and not (piece or pending or frame.eof):
+                if start > (size - 1) // _ZSTD_FILL_BYTES * _ZSTD_FILL_BYTES:
+                    return
+                raise CompressionError("zstd: the stream ends early")
+            remaining -= len(piece)
+            if remaining < 0:
+                raise _too_large(max_bytes)
+            yield piece
+        position -= len(frame.unused_data)
 
 
-def _end_of_zstd_frame(view: memoryview, position: int) -> Generator[bytes, None, int]:
-    """Return the frame's end, which lies past the end of `view` if it is truncated."""
-    import zstandard
+def _check_zstd_magic(head: bytes) -> None:
+    """Raise CompressionError unless a frame can begin with these bytes, of which there are 1 to 4.
 
-    cut_off = len(view) + 1
-    head = bytes(view[position : position + 18])  # the largest header
-    if not any(
-        (int.from_bytes(head[:4] + magic[len(head[:4]) :], "little") ^ number) & mask == 0
-        for magic, number, mask in _ZSTD_MAGICS
+    Some builds of libzstd accept formats from before its release 0.8, or any 4 bytes at the end.
+    """
+    if not _ZSTD_MAGIC.startswith(head) and not any(
+        magic.startswith(head) for magic in _ZSTD_SKIPPABLE_MAGICS
     ):
         raise CompressionError("zstd: the data is not a zstd frame")
-    if len(head) < 5:
-        return cut_off
-    if int.from_bytes(head[:4], "little") != _ZSTD_MAGIC:  # a skippable frame: its size follows
-        return position + 8 + int.from_bytes(head[4:8], "little") if len(head) >= 8 else cut_off
-    header_size = zstandard.frame_header_size(head)
-    if header_size > len(head):
-        return cut_off
-    parameters = zstandard.get_frame_parameters(head)
-    position += header_size
-    is_last, blocks = False, 0
-    while not is_last:
-        blocks += 1
-        if not blocks % _ZSTD_BLOCKS_A_PIECE:
-            yield b""
-        if position + 3 > len(view):
-            return cut_off
-        # RFC 8878, 3.1.1.2: a bit "last", two bits of type (1: a repeated byte), the size.
-        block = int.from_bytes(view[position : position + 3], "little")
-        is_last = bool(block & 1)
-        position += 3 + (1 if block >> 1 & 3 == 1 else block >> 3)
-    return position + 4 if parameters.has_checksum else position

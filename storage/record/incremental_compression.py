@@ -43,7 +43,9 @@ def decompressed(
 class Compressor:
     """Compresses the bytes that its user adds to `pending` into one stream."""
 
-    def __init__(self, codec: Codec, level: int | None = None, total_bytes: int = -1) -> None:
+    def __init__(
+        self, codec: Codec, level: int | None = None, total_bytes: int | None = None
+    ) -> None:
         """Begin a stream. zstd declares `total_bytes`, if given, which some readers rely on."""
         self.pending = bytearray()
         self._stream = bytearray()
@@ -53,11 +55,11 @@ class Compressor:
             gzip = zlib.compressobj(-1 if level is None else level, wbits=16 + zlib.MAX_WBITS)
             self._compress, self._end = gzip.compress, gzip.flush
         elif codec is Codec.ZSTD:
-            import zstandard
+            from .zstd_library import zstd
 
-            level = ZSTD_LEVEL_DEFAULT if level is None else level
-            zstd = zstandard.ZstdCompressor(level=level).compressobj(total_bytes)
-            self._compress, self._end = zstd.compress, zstd.flush
+            frame = zstd.ZstdCompressor(ZSTD_LEVEL_DEFAULT if level is None else level)
+            frame.set_pledged_input_size(total_bytes)
+            self._compress, self._end = frame.compress, frame.flush
         else:
             empty = compress(codec, b"", level)
             head, _ = _FRAMING[codec]

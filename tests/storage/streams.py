@@ -7,10 +7,10 @@ padding, garbage or another stream, be truncated, or have an unusual header. Non
 import gzip
 import struct
 import zlib
+from compression import zstd
 from typing import TYPE_CHECKING, NamedTuple
 
 import snappy
-import zstandard
 
 from kbroker.compat.kit.lz4_streams import lz4_stream
 from kbroker.storage.record.compression import Codec, pieces
@@ -59,8 +59,9 @@ def lz4_with_header(flags: int, block_size: int, blocks: bytes | None = None) ->
 
 
 def zstd_stream(content: bytes, *, checksum: bool = False, names_size: bool = True) -> bytes:
-    compressor = zstandard.ZstdCompressor(write_checksum=checksum, write_content_size=names_size)
-    return compressor.compress(content)
+    flags = zstd.CompressionParameter
+    options = {flags.checksum_flag: checksum, flags.content_size_flag: names_size}
+    return zstd.compress(content, options=options)
 
 
 def zstd_skippable(content: bytes) -> bytes:

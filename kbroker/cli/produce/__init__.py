@@ -14,7 +14,8 @@ from kbroker.cli.shared.times import TIME_FORMS
 from kbroker.client.record_json.exports import FORM_FIELDS
 from kbroker.client.records.producer import ALL_REPLICAS, Producer
 from kbroker.common.inputs import UserError
-from kbroker.storage.record.compression import Codec
+from kbroker.storage.errors import MissingCodec
+from kbroker.storage.record.compression import Codec, compress
 from kbroker.system.tuning import tuned_for_throughput
 
 from .destination import Destination, warn_of_lost_quorum
@@ -203,6 +204,16 @@ def run(arguments: argparse.Namespace) -> int:
     return 0
 
 
+def _codec(name: str) -> Codec:
+    """Return the codec of that name. Raises UserError if this Python lacks it."""
+    codec = Codec[name.upper()]
+    try:
+        compress(codec, b"")
+    except MissingCodec as error:
+        raise UserError(f"{error}.") from error
+    return codec
+
+
 async def _produce(
     cluster: Cluster, arguments: argparse.Namespace, lines: Lines, source: Source
 ) -> None:
@@ -211,7 +222,7 @@ async def _produce(
         arguments.topic,
         random.Random(),
         acks=ACKS[arguments.acks],
-        codec=Codec[arguments.compression.upper()],
+        codec=_codec(arguments.compression),
         idempotent=not arguments.no_idempotence,
     )
     destination = Destination(cluster, producer, arguments)

@@ -218,7 +218,7 @@ def test_serve_does_not_import_the_client_package() -> None:
     ).stdout.split()
     assert "kbroker.broker.node.broker" in out
     assert not [name for name in out if name.startswith("kbroker.client")]
-    for heavy in ("zstandard", "lz4", "snappy", "unittest"):
+    for heavy in ("compression.zstd", "lz4", "snappy", "unittest"):
         assert heavy not in out
     assert IS_WINDOWS or "asyncio" not in out  # there Trio takes its pipes from asyncio
 

@@ -11,7 +11,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kbroker.compat.kit.lz4_streams import lz4_stream
-from kbroker.storage.errors import CompressionError, UnsupportedCompression
+from kbroker.storage.errors import CompressionError, MissingCodec, UnsupportedCompression
+from kbroker.storage.record.batch import records
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import (
     GZIP_LEVEL_DEFAULT,
     Codec,
@@ -20,9 +22,18 @@ from kbroker.storage.record.compression import (
     decompress,
     pieces,
 )
+from kbroker.storage.record.incremental_compression import Compressor
 from kbroker.storage.record.lz4_library import library
 from tests.kit.tables import for_each_row
-from tests.storage.streams import FIRST, Case, cases, flipped, lz4_with_header, read_as_produced
+from tests.storage.streams import (
+    FIRST,
+    Case,
+    cases,
+    flipped,
+    lz4_with_header,
+    read_as_produced,
+    zstd_stream,
+)
 
 COMPRESSED = [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD]
 TEXT = b"".join(b"line %d of a text that compresses\n" % number for number in range(5000))
@@ -196,12 +207,46 @@ def test_lz4_is_written_in_the_only_form_java_reads() -> None:
 
 
 def test_zstd_with_checksum_unknown_size_and_skippable_frame_is_read() -> None:
-    import zstandard
-
-    compressor = zstandard.ZstdCompressor(write_checksum=True).compressobj()
-    stream = compressor.compress(TEXT) + compressor.flush()
+    stream = zstd_stream(TEXT, checksum=True, names_size=False)
     skippable = b"\x50\x2a\x4d\x18\x03\x00\x00\x00abc"
     assert decompress(Codec.ZSTD, skippable + stream) == TEXT
+
+
+@pytest.mark.parametrize("piece_bytes", [1000, 1 << 20])
+def test_zstd_frames_are_read_wherever_their_input_is_split(piece_bytes: int) -> None:
+    for size in range(16_360, 16_390):
+        content = Random(size).randbytes(size)
+        stream = zstd_stream(content, checksum=True) * 2
+        assert b"".join(pieces(Codec.ZSTD, stream, piece_bytes=piece_bytes)) == content * 2
+
+
+def test_a_zstd_frame_that_needs_a_window_over_128_mib_is_refused() -> None:
+    def frame(window_log: int) -> bytes:
+        return b"\x28\xb5\x2f\xfd\x00" + bytes([window_log - 10 << 3]) + b"\x09\0\0x"
+
+    assert decompress(Codec.ZSTD, frame(27)) == b"x"
+    with pytest.raises(CompressionError, match="too much memory"):
+        decompress(Codec.ZSTD, frame(28))
+
+
+def test_a_frame_of_zstd_0_7_is_refused() -> None:
+    with pytest.raises(CompressionError, match="not a zstd frame"):
+        decompress(Codec.ZSTD, b"\x27\xb5\x2f\xfd\x20\x01\x40\0\x01x\xc0\0\0")
+
+
+def test_a_python_without_zstd_names_the_cause_and_takes_no_batch_for_damaged(monkeypatch) -> None:
+    batch = memoryview(build_batch([NewRecord(0, b"key", b"value")], codec=Codec.ZSTD))
+    monkeypatch.delattr("compression.zstd")
+    monkeypatch.setitem(sys.modules, "compression.zstd", None)
+    monkeypatch.delitem(sys.modules, "kbroker.storage.record.zstd_library")
+    for use in (
+        lambda: compress(Codec.ZSTD, TEXT),
+        lambda: Compressor(Codec.ZSTD),
+        lambda: list(records(batch)),
+    ):
+        with pytest.raises(MissingCodec, match=r"compression\.zstd.*built with libzstd"):
+            use()
+    assert decompress(Codec.GZIP, compress(Codec.GZIP, TEXT)) == TEXT
 
 
 @pytest.mark.parametrize("codec", COMPRESSED)

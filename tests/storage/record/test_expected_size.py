@@ -1,10 +1,10 @@
 """The framing of a stream tells whether its batch is large."""
 
 import random
+from compression import zstd
 
 import pytest
 import snappy
-import zstandard
 
 from kbroker.storage.log.validator import ORDINARY_BYTES
 from kbroker.storage.record.compression import Codec, compress
@@ -12,7 +12,7 @@ from kbroker.storage.record.expected_size import expected_bytes
 
 
 def zstd_without_size(content):
-    stream = zstandard.ZstdCompressor().compressobj()
+    stream = zstd.ZstdCompressor()
     return stream.compress(content) + stream.flush()
 
 

@@ -127,12 +127,12 @@ async def test_a_large_batch_takes_many_turns_and_little_memory(path, count):
         (Codec.SNAPPY, compress(Codec.SNAPPY, b"") * 200),
         (Codec.SNAPPY, b"\0\0\0\1\0" * 200),
         (Codec.ZSTD, compress(Codec.ZSTD, b"") * 200),
-        (Codec.ZSTD, compress(Codec.ZSTD, b"")[:-3] + bytes(3) * 3200 + b"\1\0\0"),
+        (Codec.ZSTD, compress(Codec.ZSTD, b"")[:-3] + bytes(3) * 1_000_000 + b"\1\0\0"),
     ],
     ids=["gzip members", "snappy headers", "snappy chunks", "zstd frames", "zstd blocks"],
 )
 async def test_a_stream_of_many_empty_parts_takes_many_turns(path, codec, padding):
-    partition, batch = path.add("t", 0), zeros(1, 1, codec)
+    partition, batch = path.add("t", 0, config=ANY_SIZE), zeros(1, 1, codec)
     result = begin(path, sealed(batch, batch[HEADER:] + padding))
     seen = await each_turn(result, lambda: partition.log_end_offset)
     assert seen.count(0) > 14
