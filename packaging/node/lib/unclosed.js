@@ -50,11 +50,8 @@ async function closeAll(brokers = [...registry.open]) {
 function watch() {
   registry.isWatching = true;
   const runner = globals.__vitest_index__?.TestRunner?.prototype; // since Vitest 4.1
-  const worker = globals.__vitest_worker__;
   if (typeof runner?.onAfterRunSuite === "function") {
     watchVitestFiles(runner);
-  } else if (typeof worker?.onCleanup === "function" && worker.moduleCache) {
-    worker.onCleanup(() => closeAll()); // Vitest 3.2; 4.0 has no moduleCache, and ignores the error
   } else {
     watchProcess();
     const name = process.env.VITEST_WORKER_ID ? "Vitest" : process.env.JEST_WORKER_ID && "Jest";
@@ -65,7 +62,7 @@ function watch() {
 }
 
 /**
- * Vitest 4 reports before it ends its workers, so look after each file. A broker without errors
+ * Vitest reports before it ends its workers, so look after each file. A broker without errors
  * stays open, because the worker's next file may share it.
  * @param {any} runner
  */

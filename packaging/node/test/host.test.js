@@ -160,7 +160,6 @@ for (const [runner, variables, internals] of [
   ["Jest with another state", JEST, 'globalThis[Symbol("JEST_STATE_SYMBOL")] = { root: {} };'],
   ["Vitest without its globals", VITEST, ""],
   ["Vitest with another runner", VITEST, "globalThis.__vitest_index__ = { TestRunner: {} };"],
-  ["Vitest 4.0", VITEST, "globalThis.__vitest_worker__ = { onCleanup() {} };"],
 ]) {
   test(`${runner} runs, and is warned once if a checked broker is left to the test`, (t) => {
     const program = script(temporaryFolder(t), GREET, ...responses(CHECKED, DONE, CHECKED, DONE, CHECKED, DONE));

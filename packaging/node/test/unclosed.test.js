@@ -138,16 +138,6 @@ test("Vitest closes only the brokers that have errors or have crashed, and only 
   assert.deepEqual(process.eventNames(), []);
 });
 
-test("Vitest 3.2 closes the brokers when its worker ends, without a warning", async () => {
-  const hooks = [];
-  const worker = { moduleCache: {}, onCleanup: (hook) => hooks.push(hook) };
-  const { load, seen } = imitate({ __vitest_worker__: worker }, {}, { VITEST_WORKER_ID: "1" });
-  open(load());
-  open(load(), "error");
-  assert.deepEqual([hooks.length, seen.warnings], [1, []]);
-  await assert.rejects(hooks[0](), /never closed.*lost/s);
-});
-
 test("the warning names the runner, and other runners get none", () => {
   const names = [{ JEST_WORKER_ID: "1" }, { JEST_WORKER_ID: "1", VITEST_WORKER_ID: "1" }, {}].map((env) => {
     const { load, seen } = imitate({}, {}, env);
