@@ -20,8 +20,6 @@ from kbroker.compat.served import NotServed
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
-    from pluggy import Result
-
 SUITE = Path(__file__).resolve().parent
 # These folders can test a broker that runs already.
 EXTERNAL_FOLDERS = (SUITE / "behaviour", SUITE / "clients")
@@ -167,14 +165,15 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
 
 
 # The outermost wrapper, so that it adds to the counts of kbroker's own plugin.
-@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+@pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_makereport(
     item: pytest.Item,
-) -> Generator[None, Result[pytest.TestReport]]:
+) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """Pass what the checker saw on the suite's brokers to the summary of --kafka-check."""
-    outcome = yield
-    if item.config.getoption("kafka_check") and not outcome.excinfo:
-        vars(outcome.get_result()).setdefault("kafka_seen", {}).update(CHECKS.take_seen())
+    report = yield
+    if item.config.getoption("kafka_check"):
+        vars(report).setdefault("kafka_seen", {}).update(CHECKS.take_seen())
+    return report
 
 
 # First, so that the report can name what is left.

@@ -14,15 +14,16 @@ process; only then is the broker imported there. Nothing is started if no test h
 While a test runs, the broker of the next one starts, unless `kafka_spare = false`.
 
 Every pytest run in a virtual environment with kbroker loads this module. So it imports
-`kbroker.testing` only in a run that uses it, and keeps to what pytest 7.3.2 and pluggy 0.13 offer:
-they have only the older kind of hook wrapper, which must not raise.
+`kbroker.testing` only in a run that uses it, and keeps to what pytest 8.0 and pluggy 1.3 offer.
+Those evaluate the annotations of hooks and fixtures, which can therefore name only what is imported
+at run time, or must be strings.
 """
 
 import inspect
 import os
 import sys
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from contextlib import suppress
 from functools import partial
 from importlib.machinery import ModuleSpec, PathFinder
@@ -31,15 +32,19 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Sequence
+    from collections.abc import Callable, Sequence
     from types import ModuleType
-
-    from pluggy import Result
 
     from kbroker.testing import Kafka, KafkaCluster
     from kbroker.testing.defaults import Default
     from kbroker.testing.process import Surroundings
     from kbroker.testing.spares import Spares
+
+if int(pytest.__version__.partition(".")[0]) < 8:
+    raise pytest.UsageError(
+        f"kbroker's plugin needs pytest 8 or later, and this is pytest {pytest.__version__}. "
+        "Upgrade pytest, or turn the plugin off with -p no:kbroker."
+    )
 
 IN_PROCESS = "kafka_in_process"
 RELEASE = "kafka_release"
@@ -78,10 +83,10 @@ class _Series:
         self.spares: Spares | None = None
         self._upcoming: tuple[pytest.Item, str, Surroundings] | None = None
 
-    @pytest.hookimpl(hookwrapper=True)
+    @pytest.hookimpl(wrapper=True)
     def pytest_runtest_protocol(
         self, item: pytest.Item, nextitem: pytest.Item | None
-    ) -> Iterator[None]:
+    ) -> Generator[None, object, object]:
         """Note which broker comes next, while no fixture has changed the environment."""
         self._upcoming = None
         if nextitem is not None and (fixture := _fixture_of(nextitem)) is not None:
@@ -90,7 +95,7 @@ class _Series:
             self._upcoming = (nextitem, fixture, surroundings())
         if _fixture_of(item) is None:  # else this test takes its own spare first
             self.prepare()
-        yield
+        return (yield)
 
     def prepare(self) -> None:
         """Start the broker of the next test, if it has one."""
@@ -221,14 +226,17 @@ def _may_have_brokers() -> bool:
     return "kbroker.testing" in sys.modules
 
 
-@pytest.hookimpl(hookwrapper=True, trylast=True)
-def pytest_runtest_call() -> Iterator[None]:
+@pytest.hookimpl(wrapper=True, trylast=True)
+def pytest_runtest_call() -> Generator[None]:
     """Include the brokers' logs in the report of the test that produced them."""
-    yield
-    if _may_have_brokers():
-        from kbroker.testing.process import pass_on_logs
+    __tracebackhide__ = True
+    try:
+        yield
+    finally:
+        if _may_have_brokers():
+            from kbroker.testing.process import pass_on_logs
 
-        pass_on_logs()
+            pass_on_logs()
 
 
 class _Outcomes:
@@ -245,14 +253,16 @@ class _Outcomes:
     def pytest_configure_node(self, node: Any) -> None:
         node.workerinput[BEGAN] = self._run.began_s
 
-    @pytest.hookimpl(hookwrapper=True)
-    def pytest_runtest_protocol(self, item: pytest.Item) -> Iterator[None]:
-        with self._run.running(item.nodeid):
-            yield
-        if _may_have_brokers():  # an interrupted test has no report
-            from kbroker.testing.report import drop_held_reports
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, object, object]:
+        try:
+            with self._run.running(item.nodeid):
+                return (yield)
+        finally:
+            if _may_have_brokers():  # an interrupted test has no report
+                from kbroker.testing.report import drop_held_reports
 
-            drop_held_reports()
+                drop_held_reports()
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_fixture_setup(self, request: Any) -> None:
@@ -297,18 +307,18 @@ class _Judge:
             except ControlError:
                 continue  # the end of the broker's block will say what has become of it
 
-    @pytest.hookimpl(hookwrapper=True)
+    @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item
-    ) -> Generator[None, Result[pytest.TestReport]]:
+    ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         """Describe each running broker in the report of a failure, and keep its data if asked."""
-        outcome = yield
-        if outcome.excinfo or not _may_have_brokers():
-            return
+        report = yield
+        if not _may_have_brokers():
+            return report
         from kbroker.testing.report import drop_held_reports, sections
         from kbroker.testing.verdicts import verdicts
 
-        report, texts = outcome.get_result(), self._findings.pop(item, [])
+        texts = self._findings.pop(item, [])
         if report.failed:
             report.sections.extend(sections(item.nodeid))
         drop_held_reports()
@@ -321,6 +331,7 @@ class _Judge:
             vars(report)["kafka_findings"] = texts
         if seen := {each.id: each.seen for each in verdicts() if each.seen is not None}:
             vars(report)["kafka_seen"] = seen
+        return report
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
@@ -361,13 +372,13 @@ def _is_check_asked(config: pytest.Config) -> bool:
 
 
 @pytest.fixture(name="kafka")
-def _kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
+def _kafka(request: pytest.FixtureRequest) -> "Iterator[Kafka]":  # noqa: UP037
     """Provide a fresh broker for one test. `kafka.bootstrap` is its HOST:PORT."""
     yield from _provide(request, "kafka")
 
 
 @pytest.fixture(name="kafka_cluster")
-def _kafka_cluster(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
+def _kafka_cluster(request: pytest.FixtureRequest) -> "Iterator[KafkaCluster]":  # noqa: UP037
     """Provide a fresh cluster of three nodes for one test."""
     yield from _provide(request, "kafka_cluster")
 

@@ -57,8 +57,8 @@ CHECKS = (
 CLIENT_CHECKS = (
     *("clients", "behaviour.compaction", "behaviour.consumer_groups", "behaviour.share_groups"),
 )
-# The first that runs on Python 3.14, with an early pluggy.
-OLD_PYTEST = ("pytest==7.3.2", "pluggy==0.13.1")
+OLD_PYTEST = ("pytest==8.0.0", "pluggy==1.3.0")  # the lowest that the plugin supports
+TOO_OLD_PYTEST = ("pytest==7.4.4", "pluggy==0.13.1")  # this pluggy lacks `wrapper=True`
 SCANNER = "compiled_scanner.*"
 NO_COMPILER = {"CC": "/no/compiler"}
 TIMEOUT_S = 900
@@ -133,6 +133,13 @@ class Install:
         said = self.run("python", "-m", "pytest", "-pkbroker.pytest_plugin", tests, **variables)
         wanted = (*(each.replace("==", "-") for each in pins), "3 passed, 1 xfailed")
         if not all(each in said for each in (*wanted, "All tests, on 3 checked brokers")):
+            raise SystemExit(f"With {pins}, pytest said: {said}")
+
+    def check_too_old_pytest(self, *pins: str) -> None:
+        variables = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+        variables["PYTHONPATH"] = str(self.cached("too-old-pytest", pins, *pins))
+        said = self.run("python", "-m", "pytest", "-pkbroker.pytest_plugin", status=4, **variables)
+        if "ERROR: kbroker's plugin needs pytest 8" not in said or "Traceback" in said:
             raise SystemExit(f"With {pins}, pytest said: {said}")
 
     def check_example(self, uv: Path) -> None:
@@ -257,6 +264,7 @@ def main(work: Path, *, is_only_wheel: bool) -> None:
 
     _begin("an old release of pytest")
     oldest.check_old_pytest(*OLD_PYTEST)
+    oldest.check_too_old_pytest(*TOO_OLD_PYTEST)
 
     _begin("the compatibility suite with its lowest versions")
     oldest.check_lowest_versions(work / "lowest")
