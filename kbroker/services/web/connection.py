@@ -1,13 +1,15 @@
 """One HTTP connection, whose failure ends no other.
 
-Some malformed requests raise an exception that would end `hypercorn.trio.serve` with all its
-connections. So each accepted socket goes to Hypercorn's `TCPServer`. That is an inner API: only
-this module uses it, and pyproject.toml caps Hypercorn's version.
+Hypercorn's own server logs the exceptions of malformed requests, which may quote a token, and
+shields its writes, with which a client could prevent a stop. So this module reads and writes the
+socket, and uses only Hypercorn's protocols. They are an inner API: only this module uses it, and
+pyproject.toml caps Hypercorn's version.
 """
 
 import logging
 import math
 import sys
+from contextlib import suppress
 from functools import cache
 from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, Final, cast
@@ -17,9 +19,13 @@ import trio
 from hypercorn.app_wrappers import ASGIWrapper
 from hypercorn.config import Config
 from hypercorn.events import Closed, Event, RawData
+from hypercorn.protocol import ProtocolWrapper
 from hypercorn.protocol.h2 import H2Protocol
-from hypercorn.trio.tcp_server import TCPServer
-from hypercorn.trio.worker_context import TrioSingleTask, WorkerContext
+from hypercorn.protocol.h11 import H11Protocol
+from hypercorn.trio.task_group import TaskGroup
+from hypercorn.trio.worker_context import WorkerContext
+from hypercorn.typing import ConnectionState
+from hypercorn.utils import ClientDisconnectedError, UnexpectedMessageError, parse_socket_addr
 
 from kbroker.broker.node.broker import leaves
 from kbroker.common.containment import contain, contained
@@ -49,6 +55,8 @@ _HTTP2_STEP_BYTES: Final = 128
 _HTTP2_PREFACE_BYTES: Final = 24  # RFC 9113, 3.4
 _FRAME_HEADER_BYTES: Final = 9  # RFC 9113, 4.1
 _FRAME_LENGTH_BYTES: Final = 3  # at the start of that header
+# A busy stream is being closed by another task, or is about to be.
+_GONE: Final = (trio.BrokenResourceError, trio.ClosedResourceError, trio.BusyResourceError)
 
 log = logging.getLogger("kbroker.web")
 
@@ -88,17 +96,9 @@ def _config() -> Config:
     config = Config()
     config.errorlog = log
     config.include_server_header = False
-    # At this limit, Hypercorn ends an HTTP/2 connection without responding to its last request.
-    config.keep_alive_max_requests = sys.maxsize
+    config.keep_alive_max_requests = sys.maxsize  # the quota decides when a connection ends
     config.h2_max_concurrent_streams = STREAMS_MAX
     return config
-
-
-class _NoIdleTimer(TrioSingleTask):
-    """Turns off Hypercorn's timer, which holds the socket of a client that has left."""
-
-    async def restart(self, task_group: object, action: object) -> None:
-        """Start no task. The deadline of `_Connection` closes an idle connection."""
 
 
 class _Http2Input:
@@ -127,44 +127,80 @@ class _Http2Input:
         await self._handle(RawData(chunk[start:end]))
 
 
-class _Connection(TCPServer):
+class _Connection:
     """A connection that can always be cancelled, and that tells the quota when it is idle.
 
     A client that leaves does not interrupt an operation.
     """
 
     def __init__(self, app: ASGIApp, quota: ConnectionQuota, client: trio.SocketStream) -> None:
-        wrapper = ASGIWrapper(cast("Any", self._respond))
-        super().__init__(wrapper, _config(), WorkerContext(None), {}, cast("Any", client))
-        self.idle_task = _NoIdleTimer()
         self._app = app
         self._quota = quota
+        self._client = client
+        self._http: ProtocolWrapper  # its `protocol` changes with an upgrade to HTTP/2
         self._requests = 0
         self._lifetime = trio.CancelScope()
         self._reading = trio.CancelScope()
-        self._has_input_ended = False
+        self._writing = trio.Lock()
         self._is_closing_http2 = False
-        self._http2_sends: dict[trio.CancelScope, None] = {}
 
     async def run(self) -> None:
+        socket = self._client.socket
+        try:
+            addresses = socket.getpeername(), socket.getsockname()
+        except OSError:  # the client has left already
+            return
+        client, server = (parse_socket_addr(socket.family, each) for each in addresses)
         with self._quota.counted(self._lifetime), self._lifetime:
             self._become_idle()
-            await super().run()
+            async with TaskGroup() as tasks:
+                self._http = ProtocolWrapper(
+                    ASGIWrapper(cast("Any", self._respond)),
+                    _config(),
+                    WorkerContext(None),
+                    tasks,
+                    ConnectionState({}),
+                    ssl=False,
+                    client=client,
+                    server=server,
+                    send=self._handle_output,
+                )
+                with self._reading:
+                    await self._read()
 
-    async def protocol_send(self, event: Event) -> None:
+    async def _read(self) -> None:
+        while True:
+            try:
+                chunk = await self._client.receive_some()
+            except trio.BrokenResourceError, trio.ClosedResourceError:
+                return await self._close()
+            await self._http.handle(RawData(bytes(chunk)))
+            if not chunk:
+                break
+        protocol = self._http.protocol
+        if not isinstance(protocol, H11Protocol):
+            await self._close()  # or responses would wait for flow control, and keep their turns
+        elif protocol.stream is not None and not protocol.stream.closed:
+            # The client may still read its response. But if it has left, nothing else would tell.
+            await protocol.stream.app_put({"type": "http.disconnect"})
+
+    async def _handle_output(self, event: Event) -> None:
         if isinstance(event, RawData) and event.data:
             self._adapt_http2()
             await self._write(event.data)
         elif isinstance(event, Closed):
-            await self._close_streams()
+            await self._close()
 
-    async def _close_streams(self) -> None:
+    async def _close(self) -> None:
         # Hypercorn visits all of HTTP/2's streams for each caller, and each stream can be one.
         if self._is_closing_http2:
             return await trio.lowlevel.checkpoint()
-        self._is_closing_http2 = isinstance(self.protocol.protocol, H2Protocol)
+        self._is_closing_http2 = isinstance(self._http.protocol, H2Protocol)
         try:
-            await super().protocol_send(Closed())
+            with suppress(*_GONE):
+                await self._client.send_eof()  # with unread input, a close alone is a reset
+            await self._client.aclose()
+            await self._http.handle(Closed())
         finally:
             self._is_closing_http2 = False
         self._reading.cancel()  # it may be paused before a pipelined request
@@ -174,46 +210,29 @@ class _Connection(TCPServer):
 
         Its first frame is sent before it gets any input, even that left over from HTTP/1.
         """
-        protocol = self.protocol.protocol
+        protocol = self._http.protocol
         if isinstance(protocol, H2Protocol) and not isinstance(protocol.priority, RoundRobin):
-            # Hypercorn keeps a stream for a while after its client has reset it.
+            # Hypercorn keeps a stream that has ended until its last frame is written.
             protocol.priority = cast("Any", RoundRobin(2 * STREAMS_MAX))
             protocol.handle = _Http2Input(protocol.handle).handle  # type: ignore[method-assign]
 
     async def _write(self, chunk: bytes) -> None:
-        """Write without Hypercorn's shield, with which a client could prevent a stop."""
         try:
-            async with self.send_lock:
-                await self.stream.send_all(chunk)
-        except trio.BrokenResourceError, trio.ClosedResourceError, trio.BusyResourceError:
-            await self.protocol_send(Closed())  # a busy stream is being closed
-        except trio.Cancelled:
-            protocol = self.protocol.protocol
-            is_closed = isinstance(protocol, H2Protocol) and protocol.closed
-            if not is_closed:
-                await protocol.handle(Closed())  # or Hypercorn would begin a second response
-            raise
-
-    async def _read_data(self) -> None:
-        with self._reading:
-            await super()._read_data()
-        self._has_input_ended = True
-        # These would wait forever for flow control, and keep their turns in `guards.py`.
-        for each in self._http2_sends:
-            each.cancel()
+            async with self._writing:
+                await self._client.send_all(chunk)
+        except _GONE:
+            await self._close()
 
     def _become_idle(self) -> None:
         self._lifetime.deadline = trio.current_time() + KEEP_ALIVE_S
         self._quota.mark_idle(self._lifetime)
 
     async def _respond(self, scope: Scope, receive: Receive, send: Send) -> None:
-        sender = self._send_http2 if scope["http_version"] == "2" else self._send_http1
-
         async def send_in_time(message: Message) -> None:
             with trio.move_on_after(SEND_TIMEOUT_S):
-                return await sender(send, message)
+                return await self._send(send, message)
             # A client that reads nothing would keep its turn in `guards.py`, and others waiting.
-            await self.protocol_send(Closed())
+            await self._close()
 
         self._requests += 1
         self._lifetime.deadline = math.inf
@@ -227,6 +246,9 @@ class _Connection(TCPServer):
                     await self._app(scope, receive, send_in_time)
                 else:
                     await self._close_for_memory()
+            protocol = self._http.protocol
+            if isinstance(protocol, H11Protocol) and protocol.connection.our_state is h11.SEND_BODY:
+                await self._close()  # or the client would wait for the rest of a failed response
         finally:
             self._requests -= 1
             if self._requests == 0:
@@ -240,25 +262,22 @@ class _Connection(TCPServer):
                 "clients take too much memory",
                 self._requests,
             )
-        await self.protocol_send(Closed())
+        await self._close()
 
-    async def _send_http1(self, send: Send, message: Message) -> None:
-        if message["type"] == "http.response.start" and self._quota.has_waiting_clients():
+    async def _send(self, send: Send, message: Message) -> None:
+        is_http1 = isinstance(self._http.protocol, H11Protocol)
+        if (
+            message["type"] == "http.response.start"
+            and is_http1
+            and self._quota.has_waiting_clients()
+        ):
             headers = [*message.get("headers", ()), (b"connection", b"close")]
             message = {**message, "headers": headers}
         try:
             await send(message)
-        except h11.LocalProtocolError:
+        except ClientDisconnectedError:
+            await trio.lowlevel.checkpoint()  # the operation goes on without its client
+        except UnexpectedMessageError:
             # Hypercorn has refused a WebSocket itself if its client sent data too early.
             if message["type"] != "websocket.close":
                 raise
-
-    async def _send_http2(self, send: Send, message: Message) -> None:
-        if self._has_input_ended:
-            return await trio.lowlevel.checkpoint()
-        with trio.CancelScope() as sending:
-            self._http2_sends[sending] = None
-            try:
-                await send(message)
-            finally:
-                del self._http2_sends[sending]

@@ -26,6 +26,12 @@ from tests.kit.trio_waiting import until_async
 from .odd_requests import SERVE, TOKENS, send_round
 from .serving import started
 
+UPGRADE = (
+    b"GET /%s HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade, HTTP2-Settings\r\n"
+    b"Upgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n\r\n" % (b"long" * 100)
+)
+MALFORMED_UPGRADE = UPGRADE.replace(b"AAMAAABk", b"AAMA")  # half of a setting
+
 
 class Http2:
     """A connection to the registry."""
@@ -58,11 +64,22 @@ def variables():
         yield announced
 
 
-def test_an_unescaped_http2_path_ends_only_its_connection(variables):
-    with closing(Http2(variables)) as other, closing(Http2(variables)) as failing:
+def test_a_malformed_upgrade_ends_only_its_connection(variables):
+    port = urlsplit(variables["SCHEMA_REGISTRY_URL"]).port
+    with (
+        closing(Http2(variables)) as other,
+        socket.create_connection(("127.0.0.1", port), TIMEOUT_S) as failing,
+    ):
         assert other.status_of("/subjects") == 200
-        assert failing.status_of("/subjects/café-value/versions") is None
+        failing.sendall(MALFORMED_UPGRADE)
+        with failing.makefile("rb") as response:
+            assert response.read().endswith(b"upgrade: h2c\r\n\r\n")
         assert other.status_of("/subjects") == 200
+
+
+def test_an_http2_path_need_not_be_escaped(variables):
+    with closing(Http2(variables)) as connection:
+        assert connection.status_of("/subjects/café-value/versions") == 404
 
 
 @pytest.mark.slow
@@ -88,10 +105,10 @@ def test_every_service_survives_malformed_requests():
 HTTP1_GET = b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
 
-def http2_get(path="/"):
+def http2_get():
     state = h2.connection.H2Connection()
     state.initiate_connection()
-    headers = {":method": "GET", ":scheme": "http", ":authority": "localhost", ":path": path}
+    headers = {":method": "GET", ":scheme": "http", ":authority": "localhost", ":path": "/"}
     state.send_headers(1, list(headers.items()), end_stream=True)
     return state.data_to_send()
 
@@ -183,7 +200,6 @@ def count_of(kind, calls):
 
 
 HTTP2_PUT = {":method": "PUT", ":scheme": "http", ":authority": "localhost", ":path": "/"}
-UPGRADE = b"GET /%s HTTP/1.1\r\nHost: localhost\r\nUpgrade: h2c\r\n\r\n" % (b"long" * 100)
 
 
 @pytest.mark.parametrize(
@@ -242,11 +258,11 @@ def test_the_send_order_counts_only_open_streams():
 
 
 async def test_a_request_that_hypercorn_cannot_parse_is_logged_as_malformed(nursery, caplog):
-    async with await send_request(nursery, Response(), http2_get("/café")):
+    async with await send_request(nursery, Response(), MALFORMED_UPGRADE):
         await until_async(lambda: caplog.messages)
 
     assert caplog.messages == [
-        "closed an HTTP connection whose request is malformed (UnicodeDecodeError)"
+        "closed an HTTP connection whose request is malformed (InvalidFrameError)"
     ]
 
 
@@ -304,6 +320,28 @@ async def test_a_client_that_closes_its_sending_side_gets_a_slow_response(nurser
         await client.send_eof()
 
         assert b"".join([chunk async for chunk in client]).endswith(b"done")
+
+
+async def test_an_application_learns_that_its_http1_client_has_left(nursery):
+    async def app(scope, receive, send):
+        while True:
+            kinds.append((await receive())["type"])
+
+    kinds = []
+    await (await send_request(nursery, app)).aclose()
+
+    await until_async(lambda: kinds == ["http.request", "http.disconnect"])
+
+
+@pytest.mark.logs_tracebacks
+async def test_a_failure_within_an_http1_response_closes_the_connection(nursery):
+    async def app(scope, receive, send):
+        await send({"type": "http.response.start", "status": 200})
+        raise ZeroDivisionError
+
+    async with await send_request(nursery, app) as client:
+        with trio.fail_after(KEEP_ALIVE_S / 4):
+            assert b"".join([chunk async for chunk in client]).startswith(b"HTTP/1.1 200")
 
 
 async def test_only_idle_time_counts_towards_the_close_of_a_connection(nursery, mock_clock):
