@@ -1,16 +1,11 @@
 """Apache Kafka is the control: it keeps the invariants with every seed."""
 
-from contextlib import ExitStack
-
 import pytest
 
 from kbroker.compat.brokers import ApacheKafka
-from tests.compat.command.running import started
+from tests.compat.command.running import compat
 
 pytestmark = pytest.mark.full
-
-SEEDS = range(1, 21)
-AT_ONCE = 2  # a seed takes about a minute of CPU, half of it in Kafka
 
 
 @pytest.fixture(scope="module", params=["4.4.0", "3.9.1"])
@@ -24,18 +19,10 @@ def kafka(request, tmp_path_factory):
         broker.wipe()
 
 
-@pytest.mark.parametrize("first", SEEDS[::AT_ONCE])
-def test_apache_kafka_keeps_the_invariants(kafka, tmp_path, first):
-    with ExitStack() as stack:
-        runs = {}
-        for seed in range(first, first + AT_ONCE):
-            (folder := tmp_path / str(seed)).mkdir()
-            words = "--check=workload", f"--seed={seed}"
-            runs[seed] = stack.enter_context(started(folder, kafka.bootstrap, *words))
-        ended = {seed: run.ended() for seed, run in runs.items()}
-    outcomes = {seed: one.outcomes()["workload"] for seed, one in ended.items()}
-    print(outcomes)
+# One seed takes over a core, most of it in Kafka, so two at once would both fall behind.
+@pytest.mark.parametrize("seed", range(1, 21))
+def test_apache_kafka_keeps_the_invariants(kafka, tmp_path, seed):
+    ended = compat(tmp_path, kafka.bootstrap, "--check=workload", f"--seed={seed}")
     # A seed that an overloaded machine leaves unjudged shows nothing, so it fails too.
-    wrong = [seed for seed in runs if outcomes[seed] != ("equal", "")]
-    assert not wrong, "\n".join(ended[seed].out for seed in wrong)
-    assert [one.report["left_behind"] for one in ended.values()] == [[]] * AT_ONCE
+    assert ended.outcomes() == {"workload": ("equal", "")}, ended.out
+    assert ended.report["left_behind"] == []
