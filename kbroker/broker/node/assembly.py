@@ -31,6 +31,7 @@ from kbroker.turns.driver import Turns
 from .addresses import broker_address
 from .channels.broker_channel import BrokerChannel
 from .coordination import Coordination, create_coordination
+from .directory_status import DirectoryStatus
 from .quorum.member import QuorumMember
 from .registration import Registration
 from .replica_keeping import ReplicaKeeping, create_replica_keeping
@@ -106,20 +107,19 @@ def assemble(
             return connect
         return authentication.secure(connect, inter_broker_listener(config))
 
+    def cordoned() -> list[bytes] | None:
+        has_cordoning = controller.image.metadata_version >= CORDONED_DIRECTORIES_SINCE
+        return node.store.cordoned_ids if has_cordoning else None
+
     session = Session(config.broker_session_timeout_ms, clock, lambda: controller.follows_metadata)
     registration = Registration(
         member.channel,
         config.node_id,
         lambda: config.broker_heartbeat_interval_ms,
         lambda: controller.applied_offset,
-        cordoned=lambda: (
-            node.store.cordoned_ids
-            if node.controller.image.metadata_version >= CORDONED_DIRECTORIES_SINCE
-            else None
-        ),
+        directories=DirectoryStatus(cordoned, config.log_dir_failure_timeout_ms),
         session=session,
         session_timeout_ms=config.broker_session_timeout_ms,
-        failure_timeout_ms=config.log_dir_failure_timeout_ms,
         is_stalled=lambda: controller.is_stalled,
         has_quorum=lambda: controller.has_quorum,
         set_suspended=lambda is_suspended: server.set_suspended(is_suspended),
@@ -256,7 +256,7 @@ def _request_path(
         fetch_sessions=FetchSessionCache(config.max_incremental_fetch_session_cache_slots, rng),
         producer_ids=coordination.producer_ids,
         controller_requests=coordination.controller_requests,
-        await_cordoning=registration.await_cordoning,
+        await_cordoning=registration.directories.await_cordoning,
         clock=clock,
         rng=rng,
         api_versions=api_versions.rows(

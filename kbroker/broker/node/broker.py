@@ -43,9 +43,10 @@ from .addresses import bind, controller_listener_settings, listeners
 from .assembly import Parts, assemble
 from .directories.log_paths import LogPaths, is_all_temporary, log_paths
 from .directories.opening import Node, open_node
+from .directory_status import UnreportedDirectoryFailure
 from .errors import BrokerStopped, StartupError
 from .quorum_config import controller_endpoints
-from .registration import DirectoryNotTold, registration_request
+from .registration import registration_request
 from .stored_topics import check_stored_topics, cleanup_configs
 from .topics import creatable, create_topic, create_when_possible
 
@@ -151,7 +152,7 @@ class Broker:
                     raise BrokerStopped(self._damage_text(each) or f"{each}.") from each
                 if isinstance(each, LostMetadata):
                     raise BrokerStopped(self._lost_metadata_text(each)) from each
-                if isinstance(each, DirectoryNotTold | InvalidStoredName):
+                if isinstance(each, UnreportedDirectoryFailure | InvalidStoredName):
                     raise BrokerStopped(f"{each}.") from each
             raise
 

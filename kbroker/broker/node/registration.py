@@ -28,7 +28,7 @@ from kbroker.wire.messages.broker_registration import (
     Feature,
     Listener,
 )
-from kbroker.wire.uuids import random_uuid, uuid_text
+from kbroker.wire.uuids import random_uuid
 
 if TYPE_CHECKING:
     import random
@@ -41,16 +41,15 @@ if TYPE_CHECKING:
     from kbroker.controller.image.delta import ImageDelta
     from kbroker.controller.image.metadata_image import MetadataImage
 
+    from .directory_status import DirectoryStatus
     from .session import Session
 
 CATCH_UP_POLL_S = 0.005
 REGISTRATION_RETRY_S = 0.1
 # A controlled shutdown is given up after this long without a response, if there is no quorum.
 NO_QUORUM_S = 1.0
-# How long the response to a change of cordoned.log.dirs waits for the controller to know of it.
-CORDONING_S = 2.0
-# Retriable errors. A controller with a full disk hands leadership to another.
-MAY_PASS = (
+# A controller with a full disk hands leadership to another.
+RETRIABLE_ERRORS = (
     ErrorCode.DUPLICATE_BROKER_REGISTRATION,
     ErrorCode.KAFKA_STORAGE_ERROR,
     ErrorCode.NOT_CONTROLLER,
@@ -66,13 +65,6 @@ TOO_OLD = (
 log = logging.getLogger("kbroker.registration")
 
 
-class DirectoryNotTold(Exception):
-    """A directory failure could not be reported.
-
-    The broker must stop, or clients would be sent to lost replicas.
-    """
-
-
 class Registration:
     """One incarnation of one broker."""
 
@@ -83,20 +75,17 @@ class Registration:
         interval_ms: Callable[[], int],
         applied_offset: Callable[[], int],
         *,
-        cordoned: Callable[[], list[bytes] | None],
+        directories: DirectoryStatus,
         session: Session,
         session_timeout_ms: int,
-        failure_timeout_ms: int,
         is_stalled: Callable[[], bool],
         has_quorum: Callable[[], bool],
         set_suspended: Callable[[bool], None],
     ) -> None:
         """`applied_offset`: up to where (inclusive) this broker follows the metadata log.
 
-        `cordoned`: the ids of the log directories that take no new replicas, or None if the cluster
-        lacks cordoning. `failure_timeout_ms`: how long it may take to tell the controller of a
-        directory that has failed. While the metadata log `is_stalled`, the broker asks to be
-        fenced, and then turns its clients away with `set_suspended`.
+        While the metadata log `is_stalled`, the broker asks to be fenced, and then turns its
+        clients away with `set_suspended`.
         """
         self._is_stalled = is_stalled
         self._has_quorum = has_quorum
@@ -106,22 +95,17 @@ class Registration:
         self._node_id = node_id
         self._interval_ms = interval_ms
         self._applied_offset = applied_offset
-        self._cordoned = cordoned
-        self._reported_cordoned: list[bytes] | None = None
-        self._reported = trio.Event()  # set and replaced when a heartbeat is accepted
+        self.directories = directories
         self._session = session
         self._session_timeout_ms = session_timeout_ms
-        self._failure_timeout_s = failure_timeout_ms / 1000
-        self._offline: dict[bytes, float] = {}  # reporting deadlines by directory id
-        self._untold: set[bytes] = set()
-        self._urgent = trio.Event()
-        self._beating = trio.CancelScope()
+        self._heartbeat_due = trio.Event()
+        self._heartbeats = trio.CancelScope()
         self._log_once = LogOnce(trio.current_time)
         self._registration: BrokerRegistrationRequest | None = None
         self._is_prepared = False
-        self._says_too_little = False
+        self._must_register_again = False
         self._has_left = False
-        self._leaving: trio.CancelScope | None = None
+        self._controlled_shutdown: trio.CancelScope | None = None
         self._last_response_s = 0.0  # during the controlled shutdown
         self.broker_epoch = -1
 
@@ -166,8 +150,8 @@ class Registration:
                     await self._assign(self.broker_epoch, damaged)
                     damaged = None
                 self._is_prepared = self._is_prepared or await prepare()
-                answer = await self._beat()
-                if answer is not None and not answer.is_fenced:
+                response = await self._send_heartbeat()
+                if response is not None and not response.is_fenced:
                     return
                 if trio.current_time() >= again_s and self._is_missing_from(image):
                     is_registered = False
@@ -175,7 +159,7 @@ class Registration:
                 may_be_opening_logs = self._has_quorum() or self.is_in(image)
                 if error.code is ErrorCode.REQUEST_TIMED_OUT and may_be_opening_logs:
                     deadline_s = trio.current_time() + timeout_ms / 1000
-                elif error.code not in MAY_PASS or trio.current_time() >= deadline_s:
+                elif error.code not in RETRIABLE_ERRORS or trio.current_time() >= deadline_s:
                     raise
                 if self._log_once.is_news(str(error)):
                     log.info("this broker cannot register yet: %s", error)
@@ -190,13 +174,13 @@ class Registration:
         return not self.is_in(image) and self._applied_offset() >= self.broker_epoch
 
     async def _assign(self, broker_epoch: int, directories: Mapping[Replica, bytes]) -> bool:
-        """Return False if the controller refuses. Raises RequestError if that may pass."""
+        """Return False if the controller refuses. Raises RequestError if that is retriable."""
         try:
             return not await send_assignments(
                 self._controller, self._node_id, broker_epoch, directories
             )
         except RequestError as error:
-            if error.code in MAY_PASS:
+            if error.code in RETRIABLE_ERRORS:
                 raise
             log.info("cannot report damaged replicas to the controller: %s", error)
             return False
@@ -215,70 +199,63 @@ class Registration:
         (BrokerRegistrationTracker). A broker in controlled shutdown waits until the others have
         seen it, so that triggers a heartbeat, as does a change of cordoned.log.dirs.
         """
-        if delta.configs_changed and self._cordoned() != self._reported_cordoned:
-            self._urgent.set()
+        if delta.configs_changed and self.directories.has_unreported_cordoning:
+            self._heartbeat_due.set()
         if any(
             each != self._node_id
             and (broker := image.brokers.get(each)) is not None
             and broker.in_controlled_shutdown
             for each in delta.brokers_changed
         ):
-            self._urgent.set()
+            self._heartbeat_due.set()
         me = image.brokers.get(self._node_id)
         is_fenced_now = self._node_id in delta.brokers_changed and me is not None and me.fenced
-        if is_fenced_now and self._leaving is not None:
+        if is_fenced_now and self._controlled_shutdown is not None:
             # The controller may stop too before it responds to another heartbeat.
-            self._leaving.cancel()
+            self._controlled_shutdown.cancel()
         if METADATA_VERSION in delta.features_changed and me is not None:
             knows_directories = image.metadata_version >= DIRECTORY_ASSIGNMENT_SINCE
             if knows_directories and not me.log_dirs:
-                self._says_too_little = True
-                self._urgent.set()
-
-    async def await_cordoning(self) -> None:
-        """Wait until the controller knows the cordoned directories, for CORDONING_S at most."""
-        with trio.move_on_after(CORDONING_S):
-            await trio.lowlevel.checkpoint()
-            while self._cordoned() != self._reported_cordoned:
-                await self._reported.wait()
+                self._must_register_again = True
+                self._heartbeat_due.set()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Send heartbeats until cancelled or until this broker leaves."""
         task_status.started()
         is_fenced = False
         pause_s = self._interval_ms() / 1000
-        with self._beating:
+        with self._heartbeats:
             while True:
                 with trio.move_on_after(pause_s):
-                    await self._urgent.wait()
-                self._urgent = trio.Event()
+                    await self._heartbeat_due.wait()
+                self._heartbeat_due = trio.Event()
                 due_s = trio.current_time() + self._interval_ms() / 1000
                 try:
                     # Heartbeat first, to keep the session even if the registration fails.
-                    answer = await self._beat()
-                    if self._says_too_little:
-                        assert self._registration is not None
-                        self._registration.log_dirs = [
-                            each
-                            for each in self._registration.log_dirs
-                            if each not in self._offline
-                        ]
-                        await self._register(self._registration)
-                        self._says_too_little = False
+                    response = await self._send_heartbeat()
+                    if self._must_register_again:
+                        await self._register_with_directories()
                 except RequestError as error:
                     if self._log_once.is_news(str(error)):
                         log.warning("a heartbeat to the controller failed: %s", error)
-                    answer = None
+                    response = None
                 except Exception as error:
                     contain(error, "a heartbeat to the controller", log)
-                    answer = None
-                self._check_untold()
+                    response = None
+                self.directories.check_deadline()
                 pause_s = max(0.0, due_s - trio.current_time())
-                if answer is not None:
-                    if answer.is_fenced and not is_fenced:
+                if response is not None:
+                    if response.is_fenced and not is_fenced:
                         log.warning("the controller has fenced this broker")
-                    is_fenced = answer.is_fenced
-                    self._update_suspension(answer)
+                    is_fenced = response.is_fenced
+                    self._update_suspension(response)
+
+    async def _register_with_directories(self) -> None:
+        request, offline = self._registration, self.directories.offline
+        assert request is not None
+        request.log_dirs = [each for each in request.log_dirs if each not in offline]
+        await self._register(request)
+        self._must_register_again = False
 
     def _update_suspension(self, response: BrokerHeartbeatResponse) -> None:
         """Turn clients away while this broker is fenced and cannot learn who leads instead."""
@@ -294,50 +271,35 @@ class Registration:
 
     def on_directory_failed(self, directory_id: bytes) -> None:
         """Report a failed directory to the controller in an immediate heartbeat."""
-        self._offline[directory_id] = trio.current_time() + self._failure_timeout_s
-        self._untold.add(directory_id)
-        self._urgent.set()
-
-    def _check_untold(self) -> None:
-        """Raise DirectoryNotTold if a failed directory was not reported in time."""
-        if trio.current_time() >= self._telling_deadline_s:
-            first = min(self._untold, key=self._offline.__getitem__)
-            raise DirectoryNotTold(
-                f"log directory {uuid_text(first)} has failed, and the controller could not be "
-                f"informed within {self._failure_timeout_s:g} s"
-            )
-
-    @property
-    def _telling_deadline_s(self) -> float:
-        deadlines = (at_s for each, at_s in self._offline.items() if each in self._untold)
-        return min(deadlines, default=math.inf)
+        self.directories.note_failure(directory_id)
+        self._heartbeat_due.set()
 
     async def leave(self, timeout_s: float) -> None:
         """Request a controlled shutdown, and wait for the controller to move leaders away."""
         if self._has_left:
             return
-        self._beating.cancel()  # a normal heartbeat would revoke the shutdown
+        self._heartbeats.cancel()  # a normal heartbeat would revoke the shutdown
         self._has_left = True
         self._session.end()
         self._last_response_s = trio.current_time()
-        with trio.move_on_after(timeout_s) as self._leaving:
+        with trio.move_on_after(timeout_s) as self._controlled_shutdown:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._give_up_without_quorum, nursery.cancel_scope)
-                await self._ask_to_leave()
+                await self._request_shutdown()
                 nursery.cancel_scope.cancel()
 
-    async def _ask_to_leave(self) -> None:
+    async def _request_shutdown(self) -> None:
         while True:
             pause_s = CATCH_UP_POLL_S
             try:
-                request = self._heartbeat(want_shut_down=True)
+                request = self._heartbeat_request(want_shut_down=True)
                 if self._checked(request, await self._controller.send(request)).should_shut_down:
                     return
                 self._last_response_s = trio.current_time()
             except RequestError as error:
                 if self._log_once.is_news(str(error)):
                     log.warning("the request for a controlled shutdown failed: %s", error)
-                if error.code not in MAY_PASS:
+                if error.code not in RETRIABLE_ERRORS:
                     return
                 pause_s = REGISTRATION_RETRY_S
             await trio.sleep(pause_s)
@@ -357,17 +319,17 @@ class Registration:
             raise RequestError(code, TOO_OLD if code is ErrorCode.UNSUPPORTED_VERSION else None)
         self.broker_epoch = response.broker_epoch
 
-    async def _beat(self) -> BrokerHeartbeatResponse | None:
+    async def _send_heartbeat(self) -> BrokerHeartbeatResponse | None:
         """Send a heartbeat. Return None after half a session without a response, as in Kafka.
 
         The response may wait for the controller's disk, but the request alone keeps the session
         alive.
         """
-        request = self._heartbeat(want_shut_down=False)
+        request = self._heartbeat_request(want_shut_down=False)
         timeout_s = max(self._session_timeout_ms / 2, self._interval_ms()) / 1000
         response, sent_s = None, trio.current_time()
         # Connecting may take long. A heartbeat that begins late still gets its time.
-        with trio.move_on_at(max(self._telling_deadline_s, trio.current_time() + timeout_s)):
+        with trio.move_on_at(max(self.directories.deadline_s, trio.current_time() + timeout_s)):
             response = await self._controller.send_within(request, timeout_s)
         if response is None:
             return None
@@ -377,7 +339,7 @@ class Registration:
             self._session.renew(sent_s)
         return response
 
-    def _heartbeat(self, *, want_shut_down: bool) -> BrokerHeartbeatRequest:
+    def _heartbeat_request(self, *, want_shut_down: bool) -> BrokerHeartbeatRequest:
         return BrokerHeartbeatRequest(
             broker_id=self._node_id,
             broker_epoch=self.broker_epoch,
@@ -385,8 +347,8 @@ class Registration:
             # The offset alone proves nothing to a controller that has another metadata log.
             want_fence=self._is_stalled() or not self._is_prepared,
             want_shut_down=want_shut_down,
-            offline_log_dirs=list(self._offline),
-            cordoned_log_dirs=self._cordoned(),
+            offline_log_dirs=list(self.directories.offline),
+            cordoned_log_dirs=self.directories.cordoned(),
         )
 
     def _checked(
@@ -395,12 +357,9 @@ class Registration:
         """Note what the controller now knows. Raises RequestError if it refused the heartbeat."""
         if response.error_code:
             raise RequestError(ErrorCode(response.error_code))
-        self._untold.difference_update(request.offline_log_dirs)
-        self._reported_cordoned = request.cordoned_log_dirs
-        if self._cordoned() != self._reported_cordoned:
-            self._urgent.set()  # they changed while the heartbeat was under way
-        self._reported.set()
-        self._reported = trio.Event()
+        self.directories.note_accepted(request)
+        if self.directories.has_unreported_cordoning:
+            self._heartbeat_due.set()  # they changed while the heartbeat was under way
         return response
 
 

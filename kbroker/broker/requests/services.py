@@ -109,7 +109,7 @@ class Services(NodeServices):
     fetch_sessions: FetchSessionCache
     producer_ids: ProducerIdPool
     controller_requests: ControllerRequests
-    await_cordoning: Callable[[], Awaitable[None]]  # as in Registration
+    await_cordoning: Callable[[], Awaitable[None]]  # as in DirectoryStatus
     clock: Clock
     rng: random.Random
     leader_throttle: Throttle

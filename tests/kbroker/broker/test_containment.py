@@ -183,7 +183,7 @@ async def test_a_coordinator_whose_replay_fails_loads_its_log_again(plant, caplo
     [
         "broker.replication.fetcher:position",
         "broker.replication.isr_changes:isr_request",
-        "broker.node.registration:Registration._beat",
+        "broker.node.registration:Registration._send_heartbeat",
         "broker.node.channels.peers:Peers._asked",
     ],
 )

@@ -10,6 +10,7 @@ import trio
 
 from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.node.addresses import listeners
+from kbroker.broker.node.directory_status import DirectoryStatus
 from kbroker.broker.node.registration import Registration, registration_request
 from kbroker.broker.node.session import Session
 from kbroker.common.clock import SystemClock
@@ -187,10 +188,9 @@ def registration(controller: TimedChannel, *, interval_ms: int = 1000) -> Regist
         1,
         lambda: interval_ms,
         lambda: 0,
-        cordoned=list,
+        directories=DirectoryStatus(list, 30_000),
         session=Session(9000, SystemClock(), lambda: True),
         session_timeout_ms=9000,
-        failure_timeout_ms=30_000,
         is_stalled=lambda: False,
         has_quorum=lambda: True,
         set_suspended=lambda _: None,
