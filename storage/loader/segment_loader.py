@@ -135,32 +135,12 @@ class FoundSegments:
             if self.has_gaps_file:
                 self._suspect(segment)
                 continue
-            missing = _INDEXES.difference(present)
-            defect = None
-            if file_names.TXN_INDEX in present:
-                defect = segment.indexes.txn.defect()
-                if defect is None and base_offset < recovered_from:
-                    defect = self._check_witness(segment)
-            elif file_names.TXN_WITNESS in present:
-                self._unindexed.append(segment)
-                defect = self._mismatch_of_aborts()
-            if defect is None and missing and (segment.size or file_names.TXN_INDEX in present):
-                # It may have been lost with them. Check that first: after their rebuild, an
-                # interrupted start would leave no sign of it.
-                defect = self._mismatch_of_aborts()
+            defect = self._transaction_index_defect(segment, present, base_offset < recovered_from)
             if defect is not None:
                 logger.warning("%s: rebuilding the index: %s", segment.indexes.txn.path, defect)
                 self._suspect(segment)
-            elif missing and segment.size:
-                logger.warning(
-                    "%s: rebuilding the missing indexes %s",
-                    segment.path(file_names.LOG),
-                    sorted(missing),
-                )
-                try:
-                    segment.rebuild_indexes()
-                except CorruptBatch:
-                    self._suspect(segment)
+            elif (missing := _INDEXES.difference(present)) and segment.size:
+                self._rebuild_indexes(segment, sorted(missing))
 
     def drop_needless_witnesses(self) -> None:
         """Keep later starts from reading segments that need no transaction index after all.
@@ -170,6 +150,35 @@ class FoundSegments:
         for segment in self._unindexed:
             if not self._disk.exists(segment.indexes.txn.path):
                 self._disk.unlink(segment.path(file_names.TXN_WITNESS))
+
+    def _transaction_index_defect(
+        self, segment: LogSegment, suffixes: list[str], is_synced: bool
+    ) -> str | None:
+        """Return why the transaction index of the segment loaded last is wrong, or None.
+
+        `suffixes` are those of its files. Unless it `is_synced`, recovery will read it anyway.
+        """
+        has_index, defect = file_names.TXN_INDEX in suffixes, None
+        if has_index:
+            defect = segment.indexes.txn.defect()
+            if defect is None and is_synced:
+                defect = self._check_witness(segment)
+        elif file_names.TXN_WITNESS in suffixes:
+            self._unindexed.append(segment)
+            defect = self._mismatch_of_aborts()
+        if defect is None and _INDEXES.difference(suffixes) and (segment.size or has_index):
+            # It may have been lost with the other indexes. Check that first: after their rebuild,
+            # an interrupted start would leave no sign of it.
+            defect = self._mismatch_of_aborts()
+        return defect
+
+    def _rebuild_indexes(self, segment: LogSegment, missing: list[str]) -> None:
+        path = segment.path(file_names.LOG)
+        logger.warning("%s: rebuilding the missing indexes %s", path, missing)
+        try:
+            segment.rebuild_indexes()
+        except CorruptBatch:
+            self._suspect(segment)
 
     def _check_witness(self, segment: LogSegment) -> str | None:
         """Return why the transaction index is incomplete, or else ensure that its witness fits."""
