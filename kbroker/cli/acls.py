@@ -5,15 +5,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.cli.shared.options.arguments import add_action, add_actions
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
-from kbroker.cli.shared.streams.output import (
-    BAD,
-    Column,
-    Json,
-    add_json,
-    count_text,
-    print_json,
-    print_table,
-)
+from kbroker.cli.shared.streams.output import BAD, Column, Json, add_json, print_json, print_table
 from kbroker.client.admin.acls import (
     AUTHORIZER_ADVICE,
     acl_fields,
@@ -36,6 +28,7 @@ from kbroker.common.security.acl import (
     PatternType,
     Permission,
 )
+from kbroker.common.text import count_text
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 

@@ -11,7 +11,6 @@ from kbroker.cli.shared.streams.output import (
     WARNING,
     Column,
     add_json,
-    count_text,
     print_json,
     print_table,
     size_text,
@@ -20,6 +19,7 @@ from kbroker.client.admin.cluster_state import check_serves, fenced_brokers
 from kbroker.client.admin.log_dirs import describe_log_dirs, move_replicas
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
+from kbroker.common.text import count_text
 from kbroker.wire.errors import ErrorCode
 
 from .shared.options.arguments import add_action, add_actions, at_least, parse_partitions

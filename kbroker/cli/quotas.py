@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.cli.shared.options.arguments import add_action, add_actions, parse_settings
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
-from kbroker.cli.shared.streams.output import Column, add_json, count_text, print_json, print_table
+from kbroker.cli.shared.streams.output import Column, add_json, print_json, print_table
 from kbroker.client.admin.quotas import Entity, alter_quotas, list_quotas
 from kbroker.common.inputs import UserError
+from kbroker.common.text import count_text
 from kbroker.controller.quota_entities import (
     CLIENT_ID,
     CLIENT_KEYS,

@@ -6,12 +6,13 @@ import time
 from typing import TYPE_CHECKING, Final
 
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
-from kbroker.cli.shared.streams.output import count_text, is_terminal, json_line
+from kbroker.cli.shared.streams.output import is_terminal, json_line
 from kbroker.cli.shared.streams.progress import meter
 from kbroker.client.spread.copying import Progress, spread
 from kbroker.client.spread.plan import SpreadPlan, check_moved_group, has_offsets
 from kbroker.client.spread.target import create_target, go_back
 from kbroker.common.inputs import UserError, whole_number
+from kbroker.common.text import count_text
 from kbroker.system import streams
 
 from .shared.options.arguments import PARTITION_MAX

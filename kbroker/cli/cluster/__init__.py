@@ -13,7 +13,6 @@ from kbroker.cli.shared.streams.output import (
     WARNING,
     Column,
     add_json,
-    count_text,
     print_heading,
     print_json,
     print_table,
@@ -21,6 +20,7 @@ from kbroker.cli.shared.streams.output import (
 from kbroker.client.admin import cluster_state
 from kbroker.client.admin.cluster_state import ElectionType
 from kbroker.common.inputs import UserError
+from kbroker.common.text import count_text
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 

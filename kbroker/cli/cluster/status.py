@@ -6,15 +6,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.cli.shared.remote import with_cluster
-from kbroker.cli.shared.streams.output import (
-    BAD,
-    FAINT,
-    GOOD,
-    WARNING,
-    Column,
-    count_text,
-    print_json,
-)
+from kbroker.cli.shared.streams.output import BAD, FAINT, GOOD, WARNING, Column, print_json
 from kbroker.cli.shared.times import now_ms
 from kbroker.cli.shared.watching import (
     Report,
@@ -27,6 +19,7 @@ from kbroker.cli.shared.watching import (
 from kbroker.client.admin import cluster_state
 from kbroker.client.admin.liveness import ask_controller, unreachable_brokers
 from kbroker.client.errors import ClientError
+from kbroker.common.text import count_text
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.uuids import uuid_text
 

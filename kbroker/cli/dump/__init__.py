@@ -15,7 +15,6 @@ from kbroker.cli.shared.streams.output import (
     GOOD,
     WARNING,
     Column,
-    count_text,
     json_line,
     plain,
     print_heading,
@@ -24,6 +23,7 @@ from kbroker.cli.shared.streams.output import (
 from kbroker.cli.shared.streams.progress import meter
 from kbroker.cli.shared.times import time_text
 from kbroker.common.inputs import UserError
+from kbroker.common.text import count_text
 from kbroker.storage import file_names
 from kbroker.storage.checkpoint import checkpoint_files
 from kbroker.storage.disk.quarantine import ASIDE

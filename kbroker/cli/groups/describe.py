@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.cli.shared.remote import check_complete, chosen_groups, with_cluster
-from kbroker.cli.shared.streams.output import FAINT, GOOD, WARNING, Column, count_text, print_json
+from kbroker.cli.shared.streams.output import FAINT, GOOD, WARNING, Column, print_json
 from kbroker.cli.shared.watching import (
     Report,
     Section,
@@ -24,6 +24,7 @@ from kbroker.client.admin.groups import (
     lags_without_commit,
 )
 from kbroker.common.inputs import UserError
+from kbroker.common.text import count_text
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 
 if TYPE_CHECKING:

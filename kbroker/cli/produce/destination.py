@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.cli.shared.records.expiry import DESCRIBE_S, Expiry
-from kbroker.cli.shared.streams.output import count_text
 from kbroker.cli.shared.times import now_ms
 from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.client.admin.topics import add_partitions
@@ -15,6 +14,7 @@ from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.records.needs import Needs
 from kbroker.client.records.producer import REQUEST_BYTES_MAX
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
+from kbroker.common.text import count_text
 from kbroker.services.registry import SCHEMAS_TOPIC
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ResourceType

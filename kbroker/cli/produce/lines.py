@@ -10,7 +10,7 @@ from kbroker.cli.shared.options.arguments import parse_settings
 from kbroker.cli.shared.records.encoding import Encoder, advise_option, schema_context
 from kbroker.cli.shared.remote import access_of
 from kbroker.cli.shared.streams.line_input import LineSplitter
-from kbroker.cli.shared.streams.output import printable
+from kbroker.cli.shared.streams.output import escape_controls
 from kbroker.cli.shared.times import parse_time_ms
 from kbroker.client.record_json.exports import FORM_FIELDS
 from kbroker.client.record_json.forms import (
@@ -69,7 +69,9 @@ class Lines:
             else parse_time_ms(arguments.timestamp, "--timestamp")
         )
         self._arguments = arguments
-        self._notes = Notes(lambda text: print(printable(text), file=sys.stderr), advise_option)
+        self._notes = Notes(
+            lambda text: print(escape_controls(text), file=sys.stderr), advise_option
+        )
         self._context = schema_context(arguments)._replace(is_file=True)
         named = {n: form for n in FORM_FIELDS if (form := getattr(arguments, n)) is not None}
         self._defaults = {**self._context.defaults, **named}

@@ -14,11 +14,11 @@ import trio
 from kbroker.cli.shared.records.held import Held
 from kbroker.cli.shared.remote import access_of, explaining_failure
 from kbroker.cli.shared.streams.line_input import LINE_BYTES_MAX
-from kbroker.cli.shared.streams.output import count_text
 from kbroker.cli.shared.streams.progress import meter
 from kbroker.client.errors import BrokerError, ClientError, is_retriable
 from kbroker.client.records.needs import Needs
 from kbroker.common.inputs import UserError
+from kbroker.common.text import count_text
 
 if TYPE_CHECKING:
     import argparse

@@ -6,7 +6,7 @@ As in Confluent's serializers, an import of a .proto has a subject of the same n
 import os
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.streams.output import print_json, printable
+from kbroker.cli.shared.streams.output import escape_controls, print_json
 from kbroker.client.admin.subjects import Subjects, quoted
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.seed_registrations import (
@@ -42,7 +42,7 @@ def register(registry: Decoder, arguments: argparse.Namespace) -> None:
             if not arguments.json:
                 start = f"Registered {path} as" if is_new else f"{path} is already"
                 place = f"version {found.number} of {line.subject}"
-                print(printable(f"{start} {place}, with the id {found.id}."))
+                print(escape_controls(f"{start} {place}, with the id {found.id}."))
     finally:
         if arguments.json:
             print_json(rows)
@@ -62,7 +62,7 @@ def check(registry: Decoder, arguments: argparse.Namespace) -> None:
     if arguments.json:
         print_json(rows)
     if failed := [row["file"] for row in rows if row["result"] != "compatible"]:
-        raise UserError(printable(f"The check has failed for {', '.join(failed)}."))
+        raise UserError(escape_controls(f"The check has failed for {', '.join(failed)}."))
 
 
 def _print_verdict(row: Fields, *, is_first: bool) -> None:
@@ -75,9 +75,9 @@ def _print_verdict(row: Fields, *, is_first: bool) -> None:
     else:
         result = f"is {row['result']} with {row['subject']}"
     remark = " (checked by kbroker)" if row["checked_by"] == "kbroker" else ""
-    print(printable(f"{row['file']} {result}{remark}{':' if row['reasons'] else '.'}"))
+    print(escape_controls(f"{row['file']} {result}{remark}{':' if row['reasons'] else '.'}"))
     for reason in row["reasons"]:
-        print(printable(f"  {reason}"))
+        print(escape_controls(f"  {reason}"))
 
 
 class _Files:

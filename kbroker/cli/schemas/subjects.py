@@ -6,11 +6,10 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.cli.shared.streams.output import (
     Column,
-    count_text,
+    escape_controls,
     is_terminal,
     print_json,
     print_table,
-    printable,
 )
 from kbroker.cli.shared.streams.questions import agrees, is_attended
 from kbroker.client.admin.subjects import (
@@ -21,6 +20,7 @@ from kbroker.client.admin.subjects import (
     summary,
 )
 from kbroker.common.inputs import UserError
+from kbroker.common.text import count_text
 
 if TYPE_CHECKING:
     import argparse
@@ -72,16 +72,16 @@ def show_schema(registry: Subjects, arguments: argparse.Namespace) -> None:
         return
     for each in references:
         reference = f"{each['name']}={each['subject']}:{each['version']}"
-        print(printable(f"Reference: {reference}"), file=sys.stderr)
+        print(escape_controls(f"Reference: {reference}"), file=sys.stderr)
     for line in readable_text(found).rstrip("\n").split("\n"):
-        print(printable(line) if is_terminal() else line)
+        print(escape_controls(line) if is_terminal() else line)
 
 
 def level(registry: Subjects, arguments: argparse.Namespace) -> None:
     subject = arguments.subject
     if subject is not None and not registry.versions(subject):
         # A level may precede the first version, but the name may also be mistyped.
-        print(printable(f"kbroker: warning: {subject!r} has no versions."), file=sys.stderr)
+        print(escape_controls(f"kbroker: warning: {subject!r} has no versions."), file=sys.stderr)
     if arguments.set or arguments.clear:
         registry.set_level(subject, arguments.set)
     own = registry.level(subject)
@@ -90,7 +90,7 @@ def level(registry: Subjects, arguments: argparse.Namespace) -> None:
         print_json({"subject": subject, "level": found, "inherited": own is None})
     else:
         whose = "The default level" if subject is None else f"The level of {subject}"
-        print(printable(f"{whose} is {found}{', by default' if own is None else ''}."))
+        print(escape_controls(f"{whose} is {found}{', by default' if own is None else ''}."))
 
 
 def delete(registry: Subjects, arguments: argparse.Namespace) -> None:
@@ -120,7 +120,7 @@ def delete(registry: Subjects, arguments: argparse.Namespace) -> None:
         if not arguments.json:
             what = part or f"{count_text(len(numbers), 'version')} of "
             done = f"Deleted {what}{subject}{' permanently' if is_permanent else ''}."
-            print(printable(done if numbers else f"There is no {part}subject {subject!r}."))
+            print(escape_controls(done if numbers else f"There is no {part}subject {subject!r}."))
         return [{"subject": subject, "versions": numbers, "permanent": is_permanent}]
 
     _for_each(arguments.subjects, delete_one, print_json if arguments.json else lambda _: None)
@@ -159,7 +159,7 @@ def _for_each(
     if rows or not failures:
         show(rows)
     if failures:
-        raise UserError(printable(" ".join(failures)))
+        raise UserError(escape_controls(" ".join(failures)))
 
 
 def _print_rows(

@@ -9,11 +9,11 @@ from kbroker.common.inputs import UserError
 from .options.arguments import seconds
 from .streams.output import (
     Column,
+    escape_controls,
     is_terminal,
     json_line,
     print_heading,
     print_table,
-    printable,
     rich_table,
     table_lines,
 )
@@ -90,7 +90,9 @@ async def watch(look: Callable[[], Awaitable[Report]], every_s: float, *, as_jso
                 lines += [section.title] if section.title is not None else []
                 lines += table_lines(section.columns, section.rows) if section.rows else []
             print(
-                "\n".join(map(printable, lines) if is_terminal() else lines), end="\n\n", flush=True
+                "\n".join(map(escape_controls, lines) if is_terminal() else lines),
+                end="\n\n",
+                flush=True,
             )
             await trio.sleep(every_s)
     else:
@@ -112,7 +114,7 @@ def _picture(sections: Sequence[Section], every_s: float) -> RenderableType:
     ]
     for section in sections:
         if section.title is not None:
-            parts += [Text(), Text(printable(section.title), style="bold")]
+            parts += [Text(), Text(escape_controls(section.title), style="bold")]
         if section.rows:
             parts.append(rich_table(section.columns, section.rows))
     return Group(*parts)

@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.options.arguments import add_action, add_actions, at_least, parse_settings
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
-from kbroker.cli.shared.streams.output import add_json, count_text
+from kbroker.cli.shared.streams.output import add_json
 from kbroker.cli.shared.streams.questions import agrees, is_attended
 from kbroker.client.admin.topics import LOSSES, add_partitions, create_topic, delete_topic
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.common.inputs import UserError, parse_topic
+from kbroker.common.text import count_text
 from kbroker.system.tuning import import_without_collection, tuned_for_throughput
 from kbroker.wire.errors import ErrorCode
 

@@ -10,7 +10,6 @@ from kbroker.cli.shared.streams.output import (
     BAD,
     FAINT,
     Column,
-    count_text,
     print_heading,
     print_json,
     print_table,
@@ -21,6 +20,7 @@ from kbroker.client.admin.replicas import ask_being_added, is_under_replicated, 
 from kbroker.client.admin.topics import is_internal
 from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
 from kbroker.common.inputs import UserError
+from kbroker.common.text import count_text
 from kbroker.wire.codes import ConfigSource, ResourceType
 from kbroker.wire.uuids import uuid_text
 

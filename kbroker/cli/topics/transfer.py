@@ -13,7 +13,7 @@ from kbroker.cli.shared.remote import (
     command_config_of,
     existing_topics,
 )
-from kbroker.cli.shared.streams.output import printable
+from kbroker.cli.shared.streams.output import escape_controls
 from kbroker.cli.shared.times import parse_time_ms
 from kbroker.client.errors import BrokerError
 from kbroker.client.records.framing import IdFinder
@@ -41,7 +41,7 @@ _LOCAL_BOOTSTRAPS: Final = (BOOTSTRAP_DEFAULT, "localhost:9092")
 
 
 def warn(text: str) -> None:
-    print(printable(text), file=sys.stderr)
+    print(escape_controls(text), file=sys.stderr)
 
 
 def selection_of(arguments: argparse.Namespace) -> Selection:
@@ -75,7 +75,9 @@ def new_names(arguments: argparse.Namespace, topics: Collection[str]) -> dict[st
 
 def print_stored(verb: str, target: Target, schema_count: int) -> None:
     for topic in target.topics.values():
-        print(printable(f"{verb} {count_text(topic.stored_count, 'record')} into {topic.name}."))
+        print(
+            escape_controls(f"{verb} {count_text(topic.stored_count, 'record')} into {topic.name}.")
+        )
     if schema_count:
         print(f"{verb} {count_text(schema_count, 'schema')}.")
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.cli.shared.remote import command_config_of
-from kbroker.cli.shared.streams.output import printable
+from kbroker.cli.shared.streams.output import escape_controls
 from kbroker.client.record_json.forms import PARTS
 from kbroker.client.records.reading import ConsumedRecord
 from kbroker.common.inputs import UserError
@@ -98,7 +98,7 @@ class RecordDecoder:
                     errors.append(str(error))
             for each in errors:
                 where = f"{record.topic}-{record.partition}, offset {record.offset}"
-                print(printable(f"{where}: {each}"), file=sys.stderr)
+                print(escape_controls(f"{where}: {each}"), file=sys.stderr)
             if errors:
                 copy.schema_fields["decode_error"] = " ".join(errors)
             return copy
@@ -127,5 +127,5 @@ class RecordDecoder:
             except UserError as error:  # the record can be printed without the registry
                 self._unknown.add(subject)
                 problem = f"Cannot tell whether there is a subject {subject!r}. {error}"
-                print(printable(problem), file=sys.stderr)
+                print(escape_controls(problem), file=sys.stderr)
         return self._has_subject.get(subject, False)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.cli.shared.streams.output import printable
+from kbroker.cli.shared.streams.output import escape_controls
 from kbroker.cli.shared.times import now_ms, time_text
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
@@ -60,7 +60,8 @@ class Expiry:
         if not self._has_warned:
             self._has_warned = True
             print(
-                printable(f"{record} may be deleted soon: {self._reason} {_FIX}"), file=sys.stderr
+                escape_controls(f"{record} may be deleted soon: {self._reason} {_FIX}"),
+                file=sys.stderr,
             )
 
     async def _extend(self, retention_ms: int, age_ms: int) -> bool:

@@ -3,7 +3,7 @@
 import sys
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.streams.output import is_terminal, printable
+from kbroker.cli.shared.streams.output import escape_controls, is_terminal
 from kbroker.cli.shared.streams.terminal import console
 from kbroker.cli.shared.times import time_text
 
@@ -115,7 +115,7 @@ class RecordOutput:
             for cells, style in columns:
                 parts += [(self._separator, "")] if parts else []
                 shown = cells[index].decode("utf-8", "backslashreplace")
-                parts.append((printable(shown), style))
+                parts.append((escape_controls(shown), style))
             self._console.print(Text.assemble(*parts), soft_wrap=True)
 
 

@@ -7,9 +7,7 @@ it is plain text, aligned and never cut. NO_COLOR is obeyed. rich is imported on
 
 import json
 import sys
-from typing import TYPE_CHECKING, NamedTuple, Union
-
-from kbroker.common.text import count_text as count_text
+from typing import TYPE_CHECKING, NamedTuple
 
 from .terminal import console
 
@@ -19,8 +17,7 @@ if TYPE_CHECKING:
 
     from rich.table import Table
 
-Json = Union[None, bool, int, float, str, "Sequence[Json]", "Mapping[str, Json]"]
-Row = "Mapping[str, Json]"
+type Json = bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None
 
 JSON_HELP = "print JSON instead of a table"
 # Text from elsewhere must not move a terminal's cursor or change its colours.
@@ -61,8 +58,8 @@ def json_line(value: Json) -> str:
     return _LINE_ENCODER.encode(value)
 
 
-def printable(text: str) -> str:
-    """Escape the control characters in `text`."""
+def escape_controls(text: str) -> str:
+    """Escape control characters. Unlike `common.text.printable`, keep tabs and all other text."""
     return text.translate(_CONTROLS)
 
 
@@ -71,7 +68,7 @@ def print_heading(text: str) -> None:
     if not is_terminal():
         print(text)
         return
-    console().print(printable(text), style="bold", soft_wrap=True)
+    console().print(escape_controls(text), style="bold", soft_wrap=True)
 
 
 def print_table(columns: Sequence[Column], rows: Iterable[Mapping[str, Json]]) -> None:
@@ -112,7 +109,9 @@ def rich_table(columns: Sequence[Column], rows: Sequence[Mapping[str, Json]]) ->
         values = [(column, row.get(column.field)) for column in columns]
         table.add_row(
             *(
-                Text(printable(cell_text(v)), style=column.style(v) if v is not None else FAINT)
+                Text(
+                    escape_controls(cell_text(v)), style=column.style(v) if v is not None else FAINT
+                )
                 for column, v in values
             )
         )

@@ -5,7 +5,7 @@ import time
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from .output import printable
+from .output import escape_controls
 from .terminal import can_redraw, console
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ class Meter:
 
     def __init__(self, what: str, total: int | None, is_shown: bool) -> None:
         """Create a meter. `total` is the final value of `done`, or None if it is unknown."""
-        self._what = printable(what)
+        self._what = escape_controls(what)
         self.total = total
         self._began_at = time.monotonic()
         self._due_at = time.monotonic() + DELAY_S if is_shown else None

@@ -4,7 +4,7 @@ import sys
 
 from kbroker.system import streams
 
-from .output import printable
+from .output import escape_controls
 
 
 def is_attended() -> bool:
@@ -13,5 +13,5 @@ def is_attended() -> bool:
 
 
 def agrees(question: str) -> bool:
-    print(f"{printable(question)} [y/N] ", end="", file=sys.stderr, flush=True)
+    print(f"{escape_controls(question)} [y/N] ", end="", file=sys.stderr, flush=True)
     return sys.stdin.buffer.readline().strip().lower() in (b"y", b"yes")
