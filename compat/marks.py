@@ -4,7 +4,7 @@ A scenario has marks from `@scenario(marks=...)` or its module's MARKS, a step f
 and a test from `@pytest.mark.marked`. Reports print the texts, and nothing else reads them.
 """
 
-from enum import Enum, auto
+from enum import Enum
 
 
 class Mark(Enum):
@@ -83,8 +83,13 @@ class Needs(Mark):
 class Sees(Mark):
     """What shows in a check's results. `command/assumptions.py` says when each is an excuse."""
 
-    OTHER_BROKERS, NODE_ID, LOGIN, OPERATIONS = auto(), auto(), auto(), auto()
-    FEATURES, SHARE_TOPIC, CONSUMER_GROUPS = auto(), auto(), auto()
+    OTHER_BROKERS = "whether the cluster has more than one broker"
+    NODE_ID = "the broker's node id"
+    LOGIN = "whether the connection has logged in"
+    OPERATIONS = "the operations that ACLs allow the run's user"
+    FEATURES = "the features that the broker supports, and their levels"
+    SHARE_TOPIC = "whether a share group has been used, which creates __share_group_state"
+    CONSUMER_GROUPS = "whether the consumer group protocol (KIP-848) is enabled"
 
 
 class Access(Mark):

@@ -4,6 +4,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from kbroker.common.inputs import address_text
 from kbroker.compat import login
 from kbroker.compat.brokers import Address
 from kbroker.compat.differential.scenario_runner import Side
@@ -88,17 +89,11 @@ def survey(host: str, port: int, timeout_s: float) -> Target:
         nodes = {one.node_id: (one.host, one.port) for one in cluster.brokers}
         if not nodes:
             raise ValueError("its Metadata lists no broker")
-        same_port = [node for node in nodes if nodes[node][1] == port]
-        reached = [node for node in same_port if nodes[node][0] == host]
-        if not reached and len(nodes) == 1:
-            reached = list(nodes)
-        elif not reached and len(same_port) == 1:
-            reached = same_port
+        reached = _node_at(host, port, nodes)
         # Behind a load balancer, only an advertised address leads to one broker.
-        node_id = (reached or sorted(nodes))[0]
-        routes = {nodes[node_id]: (host, port)} if reached else {}
-        given = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-        broker = Advertised(nodes[node_id][1], nodes[node_id][0], given)
+        node_id = min(nodes) if reached is None else reached
+        routes = {} if reached is None else {nodes[node_id]: (host, port)}
+        broker = Advertised(nodes[node_id][1], nodes[node_id][0], address_text(host, port))
         target = Target(broker, routes, node_id, nodes, asker.served)
         topics = [one for one in cluster.topics if not one.is_internal]
         target.foreign_topic_ids = frozenset(t.topic_id for t in cluster.topics if any(t.topic_id))
@@ -108,6 +103,15 @@ def survey(host: str, port: int, timeout_s: float) -> Target:
         with suppress(*FAILURES), Asker(host, port, connector) as asker:
             ask(asker, target)
     return target
+
+
+def _node_at(host: str, port: int, nodes: dict[int, tuple[str, int]]) -> int | None:
+    """Return the node that advertises this address, or else the only one that it can lead to."""
+    same_address = [node for node in nodes if nodes[node] == (host, port)]
+    candidates = [node for node in nodes if nodes[node][1] == port] or list(nodes)
+    if same_address:
+        return same_address[0]
+    return candidates[0] if len(candidates) == 1 else None
 
 
 def _ask_for_features(asker: Asker, target: Target) -> None:

@@ -52,6 +52,8 @@ if TYPE_CHECKING:
 BROKER_LOGIN, CONTROLLER_LOGIN = "LOGIN", "ADMIN"
 PASSWORD = "secret"
 USERS = tuple(f"user{number}" for number in range(40))
+# The scenarios of rights count their users from the start of USERS, and the others from its end.
+TOPIC_IDS_USER, QUOTAS_USER, FETCH_SESSION_USER, COMBINED_ACLS_USER = range(-4, 0)
 AUTHORIZING = {
     **SETTINGS,
     "authorizer.class.name": STANDARD_AUTHORIZER,

@@ -17,6 +17,8 @@ from kbroker.compat.differential.peer import WITHHELD
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.scenarios.fetch import IDLE_MS, fetch, fetch_topic, part
 from kbroker.compat.differential.secured import (
+    COMBINED_ACLS_USER,
+    FETCH_SESSION_USER,
     User,
     acl_filter,
     add_acls,
@@ -148,7 +150,7 @@ def filtered(peer: Peer) -> None:
 @scenario(CreateAclsRequest)
 def combined(peer: Peer) -> None:
     """Compare the authorized operations, and the right to a producer id, under sets of ACLs."""
-    name, who = peer.name("ab"), user_name(peer, -1)
+    name, who = peer.name("ab"), user_name(peer, COMBINED_ACLS_USER)
     write, everything = {"operation": AclOperation.WRITE}, {"operation": AclOperation.ALL}
     cases = {
         "a denied prefix": [
@@ -211,7 +213,7 @@ def combined(peer: Peer) -> None:
 
 @scenario(CreateAclsRequest, FetchRequest)
 def idle_fetch_session(peer: Peer) -> None:
-    topic, who = make_topic(peer, "t"), user_name(peer, -2)
+    topic, who = make_topic(peer, "t"), user_name(peer, FETCH_SESSION_USER)
     add_acls(peer, [reading(topic.name, who)])
     with closing(User.of(peer, who)) as user:
         first = fetch(fetch_topic(topic, 12, part()), epoch=0, max_wait_ms=IDLE_MS)

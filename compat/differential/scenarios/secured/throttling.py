@@ -8,7 +8,14 @@ from kbroker.common.security.acl import (
     AclOperation,
 )
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.secured import USERS, User, add_acls, await_metadata, build
+from kbroker.compat.differential.secured import (
+    QUOTAS_USER,
+    USERS,
+    User,
+    add_acls,
+    await_metadata,
+    build,
+)
 from kbroker.compat.differential.topic_requests import batch, fill, make_topic, produce_request
 from kbroker.compat.kit import request_for
 from kbroker.compat.marks import Access
@@ -48,7 +55,7 @@ def send(peer: Peer, step: str, request: Message, version: int, client_id: str) 
 @scenario(AlterClientQuotasRequest, alone=True)
 def precedence(peer: Peer) -> None:
     """Remove the eight quotas that apply to a client one by one, the most specific first."""
-    topic, who, client = make_topic(peer, "t"), USERS[-3], peer.name("c")
+    topic, who, client = make_topic(peer, "t"), USERS[QUOTAS_USER], peer.name("c")
     add_acls(peer, [reading(topic.name, who, operation=AclOperation.WRITE)])
     users: list[Entity] = [{"user": who}, {"user": None}, {}]
     clients: list[Entity] = [{"client-id": client}, {"client-id": None}, {}]

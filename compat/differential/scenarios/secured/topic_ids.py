@@ -7,7 +7,7 @@ from kbroker.common.security.acl import Acl, AclOperation, AclResource, PatternT
 from kbroker.compat.differential.classic_members import await_coordinator
 from kbroker.compat.differential.rights_requests import PRODUCER, TIMEOUT
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.compat.differential.secured import User, add_acls, build, user_name
+from kbroker.compat.differential.secured import TOPIC_IDS_USER, User, add_acls, build, user_name
 from kbroker.compat.differential.topic_requests import NO_SUCH_ID, batch
 from kbroker.compat.marks import Access
 from kbroker.wire.api_keys import API_TABLE, ApiKey
@@ -34,7 +34,7 @@ MARKS = [Access.REFUSALS]
 
 @scenario(CreateAclsRequest)
 def unknown(peer: Peer) -> None:
-    name, who = peer.name("mine"), user_name(peer, -4)
+    name, who = peer.name("mine"), user_name(peer, TOPIC_IDS_USER)
     add_acls(
         peer,
         [

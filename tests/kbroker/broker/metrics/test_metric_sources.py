@@ -17,6 +17,9 @@ from tests.kbroker.broker.cluster_image import ClusterImage
 from tests.sim.simulator.broker import Machine
 from tests.sim.simulator.disk import reported_path
 
+# The numbers of Kafka's BrokerState.
+STARTING, RECOVERY, RUNNING, PENDING_CONTROLLED_SHUTDOWN, SHUTTING_DOWN = 1, 2, 3, 6, 7
+
 
 @pytest.mark.parametrize(("node_id", "reports"), [(0, False), (1, False), (2, True), (3, False)])
 def test_only_the_active_broker_with_the_lowest_id_reports_the_metadata(node_id, reports):
@@ -39,7 +42,7 @@ async def test_the_broker_state_and_offline_directories_follow_the_broker(autoju
     def on_assembled(assembled):
         nonlocal parts, metrics
         parts, metrics = assembled, NodeMetrics(assembled)
-        assert (value(families.BROKER_STATE), value(families.RAFT_COMMITTED)) == (1, -1)
+        assert (value(families.BROKER_STATE), value(families.RAFT_COMMITTED)) == (STARTING, -1)
 
     parts = metrics = None
     machine = Machine()
@@ -54,13 +57,13 @@ async def test_the_broker_state_and_offline_directories_follow_the_broker(autoju
         brokers = parts.controller.image.brokers
         own = brokers[1]
         for changes, state in [
-            ({"fenced": True}, 2),
-            ({"in_controlled_shutdown": True}, 6),
-            ({}, 3),
+            ({"fenced": True}, RECOVERY),
+            ({"in_controlled_shutdown": True}, PENDING_CONTROLLED_SHUTDOWN),
+            ({}, RUNNING),
         ]:
             brokers[1] = replace(own, **changes)
             assert value(families.BROKER_STATE) == state
         assert value(families.OFFLINE_DIRECTORIES) == 0
         parts.store.fail(parts.store.directory(reported_path("/b")), DiskError("/b", "gone"))
         assert value(families.OFFLINE_DIRECTORIES) == 1
-    assert value(families.BROKER_STATE) == 7
+    assert value(families.BROKER_STATE) == SHUTTING_DOWN
