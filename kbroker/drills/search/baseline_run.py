@@ -131,7 +131,6 @@ async def _attempt(
             rounds.append(await runner.in_portions(live, first))
         is_short = lossy is None and await _has_lost_in_second(runner, live, rounds)
         rounds = await runner.stop(live, rounds)
-    differing: Sequence[BaselineRound] = ()
     discarded: Sequence[BaselineRound] = ()
     if (stray := live.ledger.stray) is not None:
         reason = f"the result {stray} has no id"
@@ -143,7 +142,7 @@ async def _attempt(
         if is_short and any(each.rule == "lost" for each in baseline.verdict.errors):
             return await _attempt(runner, system, usage, baseline)
         reason = "two rounds on one start had different results"
-        differing, discarded = rounds if first.outputs == results else (), rounds
+        discarded = rounds
     elif lossy is not None and len(first.outputs) >= len(lossy.rounds[0].outputs):
         return lossy
     else:
@@ -152,7 +151,8 @@ async def _attempt(
         f"Several scenarios without a restart between them, because {reason}. No action is needed, "
         "but the run is slower."
     )
-    final = replace(await _on_two_starts(runner, system, usage, differing), remarks=[remark])
+    comparable = discarded if first.outputs == results else ()
+    final = replace(await _on_two_starts(runner, system, usage, comparable), remarks=[remark])
     if final.verdict.errors:
         return final
     harms = in_discarded(system.options, final.system.reference, discarded)

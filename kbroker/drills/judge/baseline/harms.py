@@ -56,8 +56,8 @@ def losses(options: Options, run: BaselineRun, reference: Reference) -> Verdict 
         own, usual = (
             expected.judged(expected_results.translated(e.page, e.outputs)) for e in (one, other)
         )
-        present = {expected_results.owner_in(one.page, each) for each in one.outputs} | {None}
         distinct = dict.fromkeys(each._replace(partition=0) for each in usual)
+        present = _owners_in(expected_results, one)
         lost = [each for each in distinct if expected_results.owner(each) not in present]
         totals = filter(expected_results.may_be_total, without(own, usual))
         named = [each for each in without(own, totals) if expected_results.owner(each) is not None]
@@ -91,11 +91,10 @@ def in_discarded(
         own = expected_results.differences_in(each.page, each.outputs)
         copies = _findings(options, reference, each, Differences(duplicated=own.duplicated))
         found += [finding for finding in copies if finding.level == "error"]
-        present = {expected_results.owner_in(each.page, output) for output in each.outputs}
         # A result that names no single record may be that of a batch.
         may_be_merged = None in {expected_results.owner_in(each.page, e) for e in own.wrong}
         if each is rounds[0] and each.is_committed and not may_be_merged:
-            known = present | {None}
+            known = _owners_in(expected_results, each)
             lost = [e for e in own.missing if expected_results.owner_in(each.page, e) not in known]
             found += [
                 replace(with_cause(loss, "", ""), level="warning", doubt=str(Doubt.STATE))
@@ -103,6 +102,11 @@ def in_discarded(
                 if loss.level == "error"
             ]
     return sorted(found, key=worst_first)
+
+
+def _owners_in(expected_results: ExpectedResults, baseline: BaselineRound) -> set[int | None]:
+    """Return the input records that have a result, and None: an unclear result is never lost."""
+    return {expected_results.owner_in(baseline.page, each) for each in baseline.outputs} | {None}
 
 
 def unaccounted(expected: ExpectedResults, baseline: BaselineRound) -> Iterator[DrillFinding]:
