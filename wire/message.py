@@ -49,6 +49,11 @@ class Struct:
         return f"{type(self).__name__}({fields})"
 
 
+def names_of(fields: tuple[tuple[Any, ...], ...]) -> tuple[str, ...]:
+    """Return the names in a struct's `FIELDS`, which are its slots."""
+    return tuple([each[0] for each in fields])  # a generator would slow the start
+
+
 def _is_secret(struct: Struct, field: str) -> bool:
     """Return whether a field may hold a secret, which no log may show."""
     if field == "value":  # of a configuration key, if the struct has a name

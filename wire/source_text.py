@@ -35,15 +35,9 @@ def message_module(definitions: list[Definition]) -> str:
         names = {s.name: prefix[s.name] + s.name for s in structs}
         bodies += [_class_text(struct, definition, names) for struct in structs]
     text = "\n\n".join(bodies)
-    known = ("UNSET", "ZERO_UUID", "Blob", "Message", "Request", "Struct")
-    used = [name for name in known if _uses(text, name)]
-    blob = "Blob" in used
-    used = [name for name in used if name != "Blob"]
-    imports = f"from typing import {'TYPE_CHECKING, ' if blob else ''}ClassVar\n"
-    imports += f"\nfrom ..message import {', '.join(used)}\n"
-    if blob:
-        imports += "\nif TYPE_CHECKING:\n    from ..message import Blob\n"
-    return f"{FIRST_LINE}\n{imports}\n\n{text}"
+    known = ("UNSET", "ZERO_UUID", "Blob", "Message", "Request", "Struct", "names_of")
+    used = ", ".join(name for name in known if _uses(text, name))
+    return f"{FIRST_LINE}\nfrom ..message import {used}\n\n\n{text}"
 
 
 def api_keys_module(definitions: list[Definition]) -> str:
@@ -106,26 +100,33 @@ def _class_text(struct: StructDefinition, definition: Definition, names: dict[st
     base = _message_base(definition) if is_message else "Struct"
     lines = [f"class {names[struct.name]}({base}):\n"]
     if is_message:
-        assert definition.versions is not None
-        if definition.api_key is not None:
-            lines.append(f"    API_KEY: ClassVar[int] = {definition.api_key}\n")
-        lines.append(f"    MIN_VERSION: ClassVar[int] = {definition.versions[0]}\n")
-        lines.append(f"    MAX_VERSION: ClassVar[int] = {definition.versions[1]}\n")
-        if definition.removed:
-            lines.append(f"    REMOVED_VERSIONS: ClassVar[range] = {definition.removed}\n")
-        if definition.flexible is not None:
-            lines.append(f"    FLEXIBLE: ClassVar[int] = {definition.flexible}\n")
-        lines.append("\n")
+        lines += [*_constants(definition), "\n"]
     # Only FIELDS is in wire order: a removed field must not shift positional arguments.
     attributes = sorted(struct.fields, key=lambda each: each.is_removed)
-    lines += _tuple_lines("__slots__", [f'"{each.name}"' for each in attributes])
     lines += _tuple_lines("FIELDS", [_field_tuple(each, names) for each in struct.fields])
+    if attributes == list(struct.fields):
+        lines.append("    __slots__ = names_of(FIELDS)\n")
+    else:
+        lines += _tuple_lines("__slots__", [f'"{each.name}"' for each in attributes])
     if struct.fields:
         lines.append("\n    def __init__(\n        self,\n")
         lines += [f"        {_parameter(each, names)},\n" for each in attributes]
         lines.append("    ) -> None:\n")
         lines += [f"        {_assignment(each, names)}\n" for each in attributes]
     return "".join(lines)
+
+
+def _constants(definition: Definition) -> list[str]:
+    """Return the lines for a message's key and versions. `Message` has the defaults."""
+    assert definition.versions is not None
+    values = {
+        "API_KEY": definition.api_key,
+        "MIN_VERSION": definition.versions[0] or None,
+        "MAX_VERSION": definition.versions[1],
+        "REMOVED_VERSIONS": definition.removed or None,
+        "FLEXIBLE": definition.flexible,
+    }
+    return [f"    {name} = {value}\n" for name, value in values.items() if value is not None]
 
 
 def _message_base(definition: Definition) -> str:
@@ -137,9 +138,6 @@ def _message_base(definition: Definition) -> str:
 def _tuple_lines(name: str, items: list[str]) -> list[str]:
     if not items:
         return [f"    {name} = ()\n"]
-    one_line = f"    {name} = ({', '.join(items)}{',' if len(items) == 1 else ''})\n"
-    if name == "__slots__" and len(one_line) <= 101:
-        return [one_line]
     return [f"    {name} = (\n", *(f"        {item},\n" for item in items), "    )\n"]
 
 
@@ -185,11 +183,9 @@ def _assignment(field: FieldDefinition, names: dict[str, str]) -> str:
     if field.default is None or not (field.is_array or field.is_struct):
         return f"self.{name} = {name}"
     empty = "[]" if field.is_array else f"{names[field.element]}()"
-    kind = _annotation(field, names)
-    line = f"self.{name}: {kind} = {empty} if {name} is UNSET else {name}"
-    if len(line) <= 92:
-        return line
-    return f"self.{name}: {kind} = (\n            {empty} if {name} is UNSET else {name}\n        )"
+    value = f"{empty} if {name} is UNSET else {name}"
+    line = f"self.{name} = {value}"
+    return line if len(line) <= 92 else f"self.{name} = (\n            {value}\n        )"
 
 
 def _annotation(field: FieldDefinition, names: dict[str, str]) -> str:
