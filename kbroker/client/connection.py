@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Protocol
 
 import trio
 
+from kbroker.common.inputs import address_text
 from kbroker.common.network.transport import WatchedStream, has_ended
 from kbroker.system.sockets import error_text
 from kbroker.wire import codec, frame
@@ -140,7 +141,7 @@ class Connection:
         Raises Disconnected if no broker responds, AuthenticationFailed if TLS or the SASL login
         fails, and another ClientError if the server is not a Kafka broker.
         """
-        address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+        address = address_text(host, port)
         try:
             with trio.fail_after(min(timeout_s, CONNECT_TIMEOUT_S)):
                 stream = await connect(host, port)

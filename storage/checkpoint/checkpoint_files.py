@@ -121,12 +121,10 @@ def parse_offsets(path: str, content: bytes) -> dict[Partition, int]:
     return dict(_parse_entries(path, _decode(path, content), _parse_offset))
 
 
-def write_offsets(
-    disk: Disk, path: str, offsets: Mapping[Partition, int], *, sync: bool = True
-) -> None:
-    """Replace an offset checkpoint. Without `sync`, a power loss may destroy it."""
+def write_offsets(disk: Disk, path: str, offsets: Mapping[Partition, int]) -> None:
+    """Replace an offset checkpoint."""
     lines = [f"{topic} {partition} {offset}" for (topic, partition), offset in offsets.items()]
-    disk.write_file_atomic(path, _encode_entries(lines), sync=sync)
+    disk.write_file_atomic(path, _encode_entries(lines))
 
 
 def _parse_epoch(line: str) -> tuple[int, int]:
@@ -141,11 +139,9 @@ def read_leader_epochs(disk: Disk, path: str) -> list[tuple[int, int]]:
     return _read_entries(disk, path, _parse_epoch)
 
 
-def write_leader_epochs(
-    disk: Disk, path: str, epochs: Iterable[tuple[int, int]], *, sync: bool = True
-) -> None:
+def write_leader_epochs(disk: Disk, path: str, epochs: Iterable[tuple[int, int]]) -> None:
     """Replace a leader epoch checkpoint."""
-    disk.write_file_atomic(path, encode_leader_epochs(epochs), sync=sync)
+    disk.write_file_atomic(path, encode_leader_epochs(epochs))
 
 
 def encode_leader_epochs(epochs: Iterable[tuple[int, int]]) -> bytes:

@@ -143,11 +143,6 @@ class LeaderEpochCache:
         index = bisect_right(self._start_offsets, offset - 1)
         return self._start_offsets[index] if index < len(self._start_offsets) else None
 
-    def previous_epoch(self, epoch: int) -> int | None:
-        """Return the latest epoch before `epoch`, or None."""
-        index = bisect_right(self._epochs, epoch - 1)
-        return self._epochs[index - 1] if index else None
-
     def truncate_from_end(self, end_offset: int, *, write: bool = True) -> bool:
         """Drop the epochs that start at or after `end_offset`. Return True if there were any.
 

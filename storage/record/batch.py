@@ -70,7 +70,6 @@ HEADER_STRUCT = struct.Struct(">qiibIhiqqqhii")
 _unpack_header = HEADER_STRUCT.unpack_from
 # Sets the base offset, length and leader epoch, which the CRC does not cover.
 pack_batch_start = struct.Struct(">qii").pack_into
-_LENGTH = struct.Struct(">i")
 _BASE_OFFSET = struct.Struct(">q")
 _LEADER_EPOCH = struct.Struct(">i")
 _CRC = struct.Struct(">I")

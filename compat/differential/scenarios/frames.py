@@ -129,8 +129,7 @@ def damaged(peer: Peer, keys: range) -> None:
             send(f"{name} header cut at {size}", sized(header[:size]))
         for tail in (b"\0", b"\0" * 5, b"\xff"):
             send(f"{name} and {tail.hex()}", sized(header + body + tail))
-        flexible = API_TABLE[key].first_flexible_version
-        if flexible is None or version < flexible:
+        if not API_TABLE[key].is_flexible(version):
             continue
         for what, tags in TAGS.items():
             send(f"{name} with {what}", sized(header + body[:-1] + tags))

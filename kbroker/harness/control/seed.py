@@ -385,9 +385,9 @@ def with_records(entries: Iterable[Entry], records: Iterable[GivenRecord]) -> li
     return [replaced(each) for each in entries]
 
 
-def read_objects(path: str, fill: Callable[[str], str] = str) -> Iterator[tuple[str, object]]:
+def read_objects(path: str) -> Iterator[tuple[str, object]]:
     """Yield (location, JSON object) for each object in a `--seed` file. Raises UserError."""
-    return seed_input(path).read_all(_lines(path, fill))
+    return seed_input(path).read_all(_lines(path, str))
 
 
 def seed_input(name: str) -> JsonInput:

@@ -67,7 +67,6 @@ def test_an_offset_maps_to_the_epoch_whose_range_contains_it(cache: LeaderEpochC
     expected = {9: None, 10: 2, 19: 2, 20: 4, 34: 4, 35: 7, 1000: 7}
     assert {offset: cache.epoch_for_offset(offset) for offset in expected} == expected
     assert cache.latest_epoch == 7
-    assert [cache.previous_epoch(epoch) for epoch in (2, 3, 4, 7, 99)] == [None, 2, 2, 4, 7]
 
 
 def test_assigning_the_latest_epoch_again_changes_nothing(

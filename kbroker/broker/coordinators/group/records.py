@@ -12,7 +12,6 @@ if TYPE_CHECKING:
 WHOLE_GROUP: Final = ""  # the name of a modern record whose key has only the group id
 
 NO_TIMESTAMP: Final = -1
-NO_LEADER_EPOCH: Final = -1
 
 
 class CommittedOffset(NamedTuple):
@@ -22,7 +21,7 @@ class CommittedOffset(NamedTuple):
     """
 
     offset: int
-    leader_epoch: int  # NO_LEADER_EPOCH if the client knew none
+    leader_epoch: int  # -1 if the client knew none
     metadata: str
     commit_timestamp_ms: int
     expire_timestamp_ms: int = NO_TIMESTAMP  # where the client gave a retention (OffsetCommit v2-4)
