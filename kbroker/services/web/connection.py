@@ -22,6 +22,7 @@ from hypercorn.events import Closed, Event, RawData
 from hypercorn.protocol import ProtocolWrapper
 from hypercorn.protocol.h2 import H2Protocol
 from hypercorn.protocol.h11 import H11Protocol
+from hypercorn.protocol.http_stream import HTTPStream
 from hypercorn.trio.task_group import TaskGroup
 from hypercorn.trio.worker_context import WorkerContext
 from hypercorn.typing import ConnectionState
@@ -180,7 +181,7 @@ class _Connection:
         protocol = self._http.protocol
         if not isinstance(protocol, H11Protocol):
             await self._close()  # or responses would wait for flow control, and keep their turns
-        elif protocol.stream is not None and not protocol.stream.closed:
+        elif isinstance(protocol.stream, HTTPStream) and not protocol.stream.closed:
             # The client may still read its response. But if it has left, nothing else would tell.
             await protocol.stream.app_put({"type": "http.disconnect"})
 
