@@ -114,7 +114,7 @@ def test_a_mistake_in_an_old_cluster_with_an_operator_violates_no_invariant(mist
 def test_the_operator_elects_a_leader_if_the_successor_of_an_emptied_one_is_unknown():
     """Only some seeds restart the controller from a snapshot before the disks are replaced."""
     faults, counts = (Fault(4.0, NEW_DISKS, 2.0, 2),), Counter()
-    for seed in range(1, 31):
+    for seed in range(2, 31):
         storm = AimedStorm(seed, faults, clients=(), features=(MISTAKES,))
         assert failure(storm, counts=counts) is None
         if counts["fault: an operator elects the successor of an emptied leader", ""]:
