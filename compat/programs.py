@@ -4,7 +4,6 @@ import sys
 from pathlib import Path
 
 import kbroker
-from kbroker.local.interpreter import IS_ARCHIVE, MODULE_OPTION
 
 # Children start here, so that they import the same kbroker, and no module of the user's project.
 IMPORT_ROOT = Path(kbroker.__file__).resolve().parents[1]
@@ -12,5 +11,4 @@ IMPORT_ROOT = Path(kbroker.__file__).resolve().parents[1]
 
 def module_command(name: str, *arguments: str) -> list[str]:
     """Return the command line that runs a module of the suite, such as `command.worker`."""
-    option = MODULE_OPTION if IS_ARCHIVE else "-m"
-    return [sys.executable, option, f"{__package__}.{name}", *arguments]
+    return [sys.executable, "-m", f"{__package__}.{name}", *arguments]

@@ -163,17 +163,17 @@ def archive_build(tmp_path, monkeypatch):
     return script
 
 
-def freeze_as(program):
-    """Return a replacement for the build's `freeze`, whose program is this shell code."""
+def assemble_as(program):
+    """Return a replacement for the build's `assemble`, whose program is this shell code."""
 
-    def freeze(work, source, folder):
+    def assemble(work, source, folder):
         (folder / "_internal").mkdir(parents=True)
         shutil.copy(source / "versions.txt", folder / "_internal")
         text = f'#!/bin/sh\n[ "$1" != --version ] || exec echo kbroker 1\n{program}\n'
         (folder / "kbroker").write_text(text, "utf-8")
         (folder / "kbroker").chmod(0o755)
 
-    return freeze
+    return assemble
 
 
 @needs_posix("sh")
@@ -183,7 +183,7 @@ def freeze_as(program):
     ids=["crashes", "reads nothing"],
 )
 def test_a_program_that_fails_leaves_no_artifact(archive_build, tmp_path, capfd, program, message):
-    archive_build["freeze"] = freeze_as(program)
+    archive_build["assemble"] = assemble_as(program)
     with pytest.raises(SystemExit, match="smoke_test"):
         archive_build["main"]()
 
@@ -196,7 +196,7 @@ def test_a_build_tries_tls_codecs_and_schemas_without_the_builders_settings(
     archive_build, tmp_path, monkeypatch
 ):
     monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", "the-builders-broker")
-    archive_build["freeze"] = freeze_as(WORKING_PROGRAM)
+    archive_build["assemble"] = assemble_as(WORKING_PROGRAM)
     archive_build["main"]()
 
     words = set((tmp_path / "kbroker/kbroker.calls").read_text("utf-8").split())
@@ -210,9 +210,9 @@ def test_a_build_tries_tls_codecs_and_schemas_without_the_builders_settings(
 def test_other_versions_cause_a_new_build_whose_failure_keeps_the_earlier_program(
     archive_build, tmp_path
 ):
-    archive_build["freeze"] = freeze_as(WORKING_PROGRAM)
+    archive_build["assemble"] = assemble_as(WORKING_PROGRAM)
     archive_build["main"]()
-    archive_build["freeze"] = freeze_as("exit 1")
+    archive_build["assemble"] = assemble_as("exit 1")
     archive_build["main"]()  # nothing has changed, so nothing is built
 
     archive_build["write_versions"] = lambda target: target.write_text("trio==1", "utf-8")
@@ -235,6 +235,15 @@ def test_a_python_that_is_too_old_for_the_archive_is_refused_before_the_build(
     (tmp_path / "pyproject.toml").write_text('requires-python = ">=3.99"\n', "utf-8")
     archive_build["ROOT"] = tmp_path
     with pytest.raises(SystemExit, match=r"needs Python 3\.99 or later. Set PYTHON"):
+        archive_build["main"]()
+
+
+def test_a_python_without_a_needed_module_is_refused_before_the_build(
+    archive_build, tmp_path, monkeypatch
+):
+    (tmp_path / "compression.py").touch()  # it hides the package
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    with pytest.raises(SystemExit, match=r"cannot import compression\.zstd\. Set PYTHON"):
         archive_build["main"]()
 
 

@@ -14,12 +14,10 @@ import sys
 from contextlib import contextmanager, suppress
 from functools import partial
 from importlib import import_module
-from importlib.machinery import PathFinder, SourceFileLoader
+from importlib.machinery import PathFinder, SourceFileLoader, SourcelessFileLoader
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.apis import load_handlers
-
-from .interpreter import IS_ARCHIVE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -101,11 +99,9 @@ class _Finder:
         self._spare.acquire()
         spec = self._spare.call(partial(PathFinder.find_spec, name, path, target))
         loader: Any = spec and spec.loader
-        # Each module of Python code has a loader of its own, in the self-contained archive too.
-        if spec is not None and type(spec.loader) is SourceFileLoader:
+        # Each module of Python code has a loader of its own. The archive has only bytecode.
+        if type(loader) in (SourceFileLoader, SourcelessFileLoader):
             loader.get_data = partial(self._read, loader.get_data)
-        elif IS_ARCHIVE and hasattr(loader, "get_code"):
-            loader.get_code = partial(self._read, loader.get_code)
         return spec
 
     def _read[T](self, read: Callable[[str], T], name: str) -> T:

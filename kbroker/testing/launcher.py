@@ -15,7 +15,6 @@ import threading
 from contextlib import suppress
 
 from kbroker.harness.control.messages import Fields, encode, receive
-from kbroker.local.interpreter import IS_ARCHIVE, MODULE_OPTION
 from kbroker.system.templates import TemplateProcess
 
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed
@@ -80,8 +79,6 @@ def _template_command() -> list[str]:
     What the test's own folders have comes last, and the working directory not at all (-P): a file
     of the test's that is called `types.py` must not be taken for Python's.
     """
-    if IS_ARCHIVE:
-        return [sys.executable, MODULE_OPTION, f"{__package__}.template"]
     code = (
         "import sys; sys.path += sys.argv[1:]; "
         "from kbroker.system.tuning import begin_start; begin_start(); "

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.drills.printed import error_in
-from kbroker.local.interpreter import IS_ARCHIVE
 from kbroker.local.temporary import make_temporary_directory
 from kbroker.system.commands import join
 
@@ -26,6 +25,8 @@ PYTHON: Final = "python3"  # as the examples' options name it
 MAJOR_MIN: Final = 3
 REQUIREMENT: Final = "kafka-python==3.0.*"
 TIMEOUT_S: Final = 300.0
+# The archive's interpreter ignores a script's folder, so the examples run on the user's Python.
+IS_ARCHIVE: Final = os.path.exists(f"{sys.executable}._pth")
 _NO_USER: Final = "--no-user"  # pip refuses --target if its configuration has `user = true`
 
 
@@ -55,6 +56,8 @@ def provide_client(folder: Path) -> None:
 
 def put_python_on_path() -> None:
     """Make the examples' `python3` kbroker's own, until this process ends. Raises UserError."""
+    if IS_ARCHIVE:
+        return
     if _has_own_folder():
         folder = os.path.dirname(sys.executable)
     else:

@@ -179,8 +179,6 @@ class Parent:
 
 
 def _is_launcher(process: psutil.Process) -> bool:
-    if getattr(sys, "frozen", False):  # the self-contained kbroker.exe is no launcher
-        return False
     try:
         path = process.exe()
         if os.path.basename(path).lower() in ("kbroker.exe", "py.exe"):

@@ -160,8 +160,7 @@ class _Template:
 
     def __init__(self, work: Work) -> None:
         self._work = work
-        words = sys.argv if getattr(sys, "frozen", False) else sys.orig_argv
-        self._command = [sys.executable, *words[1:]]
+        self._command = [sys.executable, *sys.orig_argv[1:]]
         self._lock = threading.Lock()
         self._spares: list[subprocess.Popen[bytes]] = []
         self._spares_wanted = max(1, min(_SPARES_MAX, (os.cpu_count() or 1) // 2))

@@ -110,7 +110,8 @@ class Host {
   /** @param {string} problem */
   #refuse(problem) {
     this.#fail(
-      `The program ${this.#program} ${problem}. This library needs kbroker ${VERSION} or later. ${INSTALL_HINT}`,
+      obstacle(locate(this.#program)) ??
+        `The program ${this.#program} ${problem}. This library needs kbroker ${VERSION} or later. ${INSTALL_HINT}`,
     );
   }
 

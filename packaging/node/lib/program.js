@@ -13,6 +13,7 @@ const SUFFIX = process.platform === "win32" ? ".exe" : "";
 const EXECUTABLE = `kbroker${SUFFIX}`;
 const COMMAND = "kbroker-command"; // the file in bin/
 const NPM_COMMANDS = path.join("node_modules", ".bin");
+const INTERPRETER = path.join("_internal", "python"); // the packaged program is a script that starts it
 const HEAD_BYTES = 4096; // an ELF file names its loader this early
 const GLIBC_LOADER = /^.ELF.*?(\/lib[\w/]*\/ld-linux[\w.-]+)/s;
 
@@ -61,7 +62,8 @@ function obstacle(file) {
       "Copy its whole folder to another file system, and set KBROKER_PROGRAM to the program there."
     );
   }
-  const loader = isAllowed(file, fs.constants.R_OK) && GLIBC_LOADER.exec(head(file))?.[1];
+  const interpreter = path.join(path.dirname(fs.realpathSync(file)), INTERPRETER);
+  const loader = isAllowed(interpreter, fs.constants.R_OK) && GLIBC_LOADER.exec(head(interpreter))?.[1];
   if (!loader || fs.existsSync(loader)) return undefined;
   return (
     `The program ${file} needs glibc, but this system has no ${loader}, as on Alpine. ` +

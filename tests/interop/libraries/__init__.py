@@ -1,3 +1,3 @@
 """The archive and the libraries for Java, Go and Node, used from built files as users do."""
 
-# needs: java go node ps objdump gcc namespaces gradle
+# needs: java go node ps gcc namespaces gradle

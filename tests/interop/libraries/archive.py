@@ -3,12 +3,24 @@
 import fcntl
 import hashlib
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
+from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
+NEWEST_PYTHON = "python3.15"
+PRINT_EXECUTABLE = "import sys; print(sys.executable)"
+
+
+@cache
+def archives_python() -> str:
+    """Return the interpreter to build with: PYTHON, or else the newest, which most users have."""
+    candidate = os.environ.get("PYTHON") or shutil.which(NEWEST_PYTHON) or sys.executable
+    # pyenv's shim would choose again in each directory.
+    return subprocess.check_output([candidate, "-c", PRINT_EXECUTABLE], text=True).strip()
 
 
 def built_archive() -> Path:
@@ -26,7 +38,7 @@ def built_archive() -> Path:
     with (home / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         command = [ROOT / "packaging/archive/build", home]
-        subprocess.run(command, env=os.environ | {"PYTHON": sys.executable}, check=True)
+        subprocess.run(command, env=os.environ | {"PYTHON": archives_python()}, check=True)
     return home / "kbroker"
 
 

@@ -4,9 +4,9 @@ import faulthandler
 import os
 import re
 import shutil
-import sys
 from typing import TYPE_CHECKING
 
+from tests.interop.libraries.archive import archives_python
 from tests.interop.libraries.stranger import ROOT
 from tests.interop.libraries.toolchains import run
 
@@ -40,7 +40,7 @@ def follow(page: str, name: str, folder: Path, *, clone: Path, **variables: str 
     """Run a page's commands, with `clone` for PATH/TO/CLONE, and return their output."""
     faulthandler.cancel_dump_traceback_later()  # pytest's watchdog; a build can download much
     script = commands(page, name).replace("PATH/TO/CLONE", str(clone))
-    variables = {"PYTHON": sys.executable, "KBROKER_PROGRAM": ""} | variables
+    variables = {"PYTHON": archives_python(), "KBROKER_PROGRAM": ""} | variables
     return run(folder, "bash", "-euo", "pipefail", "-c", script, **variables)
 
 

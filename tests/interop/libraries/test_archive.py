@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import subprocess
 import urllib.request
 from importlib.metadata import distributions
@@ -11,11 +12,14 @@ import pytest
 
 import kbroker
 from kbroker.compat.kit.waiting import until
+from tests.interop.libraries.archive import archives_python
 from tests.kbroker.testing.host.caller import Caller
 
-pytestmark = pytest.mark.full  # the build takes over a minute
+pytestmark = pytest.mark.full  # the build takes a minute
 
-UNUSED_MODULES = r"\.(_?tests?|SelfTest|__pyinstaller|backend_cffi)\b"
+INTERPRETER = "_internal/python"
+UNUSED_MODULES = r"/(_?tests?|SelfTest|__pyinstaller)/"
+C_LIBRARY = r"ld-linux|lib(c|m|dl|pthread|resolv|rt|util)\.so"
 SCHEMAS = {
     "AVRO": '{"type": "record", "name": "R", "fields": [{"name": "a", "type": "int"}]}',
     "JSON": '{"type": "object", "properties": {"a": {"type": "integer"}}}',
@@ -42,23 +46,57 @@ def test_the_archive_has_the_version_of_the_source(user):
     assert user.run("kbroker", "--version").stdout == f"kbroker {kbroker.__version__}\n"
 
 
-def test_the_archives_modules_are_stored_uncompressed(archive):
-    assert kbroker.__doc__.encode() in (archive / "kbroker").read_bytes()
-
-
 def test_the_archive_has_every_module_of_its_libraries_in_the_listed_versions(archive):
-    program = (archive / "kbroker").read_bytes()  # it ends with the names of its modules
+    packages = archive / "_internal/lib/site-packages"
     versions = (archive / "_internal/versions.txt").read_text()
     modules = set()
-    for library in distributions(path=[str(archive / "_internal")]):
+    for library in distributions(path=[str(packages)]):
         name = library.name.lower().replace("_", "-")
         assert name == "kbroker" or f"\n{name}=={library.version}" in versions
-        paths = re.findall(r"^([\w/]+?)(?:/__init__)?\.py,", library.read_text("RECORD"), re.M)
-        modules |= {each.replace("/", ".") for each in paths}
+        modules |= set(re.findall(r"^([\w/]+\.py),", library.read_text("RECORD"), re.M))
 
-    assert "attr.validators" in modules  # which attrs imports lazily
-    used = (each for each in modules if not re.search(UNUSED_MODULES, each))
-    assert [each for each in used if program.rfind(each.encode()) < 0] == []
+    assert "attr/validators.py" in modules  # which attrs imports lazily
+    used = (packages / each for each in modules if not re.search(UNUSED_MODULES, each))
+    assert [e for e in used if not e.exists() and not e.with_suffix(".pyc").exists()] == []
+
+
+def test_a_moved_archive_needs_only_the_c_library_of_the_system(stranger, archive):
+    moved = shutil.copytree(archive, stranger.home / "another place")
+    stranger.add_programs(moved / "kbroker")
+    modules = [each.name.partition(".")[0] for each in moved.glob("_internal/lib/*.so")]
+    modules += ["confluent_kafka", "cryptography.x509", "re2"]
+    code = f"import {', '.join(modules)}; print(open('/proc/self/maps').read())"
+
+    mapped = re.findall(r"(?m) (/.*\.so.*)$", stranger.run(moved / INTERPRETER, "-c", code).stdout)
+
+    assert {"_ssl", "_ctypes"} <= set(modules)
+    outside = {Path(each).name for each in mapped if not each.startswith(f"{moved}/")}
+    assert "libc.so.6" in outside
+    assert [each for each in outside if not re.match(C_LIBRARY, each)] == []
+    assert stranger.run("kbroker", "run", "--", "kbroker", "topics", "list").returncode == 0
+
+
+def test_the_archive_imports_nothing_of_the_user(user):
+    for name in ("json.py", "kbroker.py", "sitecustomize.py", "usercustomize.py", "profile.sh"):
+        (user.home / name).write_text("echo the file of the user was run")
+    variables = dict.fromkeys(("PYTHONHOME", "PYTHONPATH", "PYTHONUSERBASE"), str(user.home))
+    variables |= {"PYTHONPLATLIBDIR": "other", "BASH_ENV": str(user.home / "profile.sh")}
+
+    done = user.run("kbroker", "run", "--nodes", "2", "--", "env", env=variables)
+
+    assert done.returncode == 0, done.stdout
+    assert "the file of the user" not in done.stdout
+    with Caller.start(
+        ["kbroker"], popen=lambda words, **pipes: user.start(*words, env=variables, **pipes)
+    ) as host:
+        assert "broker" in host.ask("start")
+
+
+def test_the_archives_interpreter_turns_on_its_jit_as_the_original_does(user, archive):
+    command = ("-c", "import sys; print(sys._jit.is_enabled())")
+    variables = {"PYTHON_JIT": "1"}
+    original = subprocess.check_output([archives_python(), *command], env=variables, text=True)
+    assert user.run(archive / INTERPRETER, *command, env=variables).stdout == original
 
 
 @pytest.mark.parametrize("options", [(), ("--nodes", "3", "--secure")], ids=["one", "secure"])
@@ -92,10 +130,12 @@ def test_the_archives_drill_command_runs_a_command_and_writes_the_page(user):
     assert "<style>" in done.stdout
 
 
-@pytest.mark.parametrize("given", [{}, {"LD_LIBRARY_PATH": "/opt/lib"}])
-def test_the_command_of_run_does_not_inherit_the_archives_libraries(user, given):
+@pytest.mark.parametrize(
+    "given", [{}, {"LD_LIBRARY_PATH": "/opt/lib", "PYTHONPATH": "src", "app.log-level": "info"}]
+)
+def test_the_command_of_run_gets_the_users_variables_and_none_of_the_archive(user, given):
     lines = user.run("kbroker", "run", "--", "env", env=given).stdout.splitlines()
-    found = dict(line.split("=", 1) for line in lines if line.startswith(("LD_", "_PYI")))
+    found = dict(each.split("=", 1) for each in lines if each.startswith(("LD_", "PYTHON", "app")))
     assert found == given
     assert any(line.startswith("KAFKA_BOOTSTRAP_SERVERS=") for line in lines)
 

@@ -9,6 +9,7 @@ import sys
 import pytest
 
 from kbroker import __version__
+from tests.interop.libraries.archive import archives_python
 from tests.interop.libraries.pages import follow
 from tests.interop.libraries.stranger import ROOT
 from tests.interop.libraries.toolchains import attempt, output_of
@@ -111,7 +112,7 @@ def test_the_command_of_the_page_writes_every_artifact_with_its_checksum(clone):
 def test_a_program_of_another_source_is_not_kept(clone, tmp_path):
     # An interpreter that cannot create an environment shows whether a build begins.
     (python := tmp_path / "python").write_text(
-        f'#!/bin/sh\n[ "$1" = -m ] || exec "{sys.executable}" "$@"\necho building; exit 1\n'
+        f'#!/bin/sh\n[ "$1" = -m ] || exec "{archives_python()}" "$@"\necho building; exit 1\n'
     )
     python.chmod(0o755)
     command = (clone, "packaging/build", "dist", "program")

@@ -9,28 +9,29 @@ from xml.etree import ElementTree
 import pytest
 
 from kbroker import __version__
+from tests.interop.libraries.archive import archives_python
 from tests.interop.libraries.stranger import ROOT
 from tests.interop.libraries.toolchains import attempt, run
 
 BUILD = (sys.executable, ROOT / "packaging/build")
-# An interpreter whose PyInstaller warns, writes an empty folder, and exits with $STATUS.
+# An interpreter whose bundle.py warns, writes an empty folder, and exits with $STATUS.
 PYTHON = """#!/bin/sh
-case $2 in
-venv) mkdir -p "$3/bin" && cp "$0" "$3/bin" ;;
-PyInstaller) echo WARNING: hidden import >&2; mkdir -p dist/kbroker/_internal; exit $STATUS ;;
+case "$*" in
+"-m venv "*) mkdir -p "$3/bin" && cp "$0" "$3/bin" ;;
+*/bundle.py*) echo SyntaxWarning >&2; mkdir -p "$4/_internal"; exit $STATUS ;;
 esac
 """
 
 
 @pytest.mark.parametrize("status", ["0", "3"])
-def test_steps_are_named_and_pyinstallers_output_is_shown_only_if_it_fails(tmp_path, status):
+def test_steps_are_named_and_the_output_of_bundling_is_shown_only_if_it_fails(tmp_path, status):
     (python := tmp_path / "python").write_text(PYTHON)
     python.chmod(0o755)
 
     done = attempt(tmp_path, *BUILD, "dist", "program", PYTHON=python, STATUS=status)
 
     assert re.match(r"Installing .*\nCompiling .*\nBundling ", done.stdout)
-    assert ("WARNING: hidden import" in done.stdout) == (status == "3")
+    assert ("SyntaxWarning" in done.stdout) == (status == "3")
     assert ("Testing the program" in done.stdout) == (status == "0")
 
 
@@ -56,7 +57,7 @@ def test_a_folder_that_cannot_be_created_is_reported(tmp_path):
 @pytest.fixture(scope="module")
 def output(clone):
     """Build the three libraries into the clone's dist/, and provide the build's output."""
-    return run(clone, "packaging/build", "dist", "java", "node", "go", PYTHON=sys.executable)
+    return run(clone, "packaging/build", "dist", "java", "node", "go", PYTHON=archives_python())
 
 
 @pytest.mark.full

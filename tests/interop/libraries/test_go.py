@@ -11,6 +11,7 @@ import zipfile
 import pytest
 
 from kbroker.compat.kit.waiting import comes_to
+from tests.interop.libraries.archive import archives_python
 from tests.interop.libraries.go_projects import LIBRARY, new_project
 from tests.interop.libraries.pages import commands, follow, one_drill
 from tests.interop.libraries.stranger import ROOT
@@ -198,7 +199,7 @@ def test_the_pages_commands_run_a_drill_with_the_built_program(tmp_path, clone):
     *shell, drill = one_drill("go.md")
     script = commands("go.md", "install").replace("PATH/TO/CLONE", str(clone))
     script += f"command -v kbroker\n{drill}"
-    variables = {"PYTHON": sys.executable, "KBROKER_PROGRAM": "", "GOFLAGS": "-mod=mod"}
+    variables = {"PYTHON": archives_python(), "KBROKER_PROGRAM": "", "GOFLAGS": "-mod=mod"}
 
     printed = attempt(project, *shell, script, **variables).stdout
 

@@ -41,15 +41,16 @@ def command(request, classes):
     }[request.param]
 
 
-def package(project, program):
-    """Put a program where the platform's jar and its npm package have theirs."""
+def package(project, files):
+    """Put a program's files where the platform's jar and its npm package have theirs."""
     jar = project / f"META-INF/kbroker/linux-{platform.machine()}"
     cpu = {"x86_64": "x64", "aarch64": "arm64"}[platform.machine()]
     for folder in (jar / "files", project / f"node_modules/kbroker-linux-{cpu}/kbroker"):
-        folder.mkdir(parents=True)
-        (folder / "kbroker").write_bytes(program)
-        (folder / "kbroker").chmod(0o755)
-    (jar / "index").write_text("1\nfile\trwxr-xr-x\tkbroker\n")
+        (folder / "_internal").mkdir(parents=True)
+        for name, content in files.items():
+            (folder / name).write_bytes(content)
+            (folder / name).chmod(0o755)
+    (jar / "index").write_text("1\n" + "".join(f"file\trwxr-xr-x\t{name}\n" for name in files))
 
 
 def failure(project, command, **variables):
@@ -61,8 +62,11 @@ def failure(project, command, **variables):
     return f"{done.returncode}: {done.stderr}" if done.returncode else ""
 
 
-def test_without_glibc_the_error_names_it_and_its_advice_works(tmp_path, command):
-    package(tmp_path, Path(shutil.which("true")).read_bytes().replace(b"ld-linux-", b"ld-linux_"))
+@pytest.mark.parametrize("shell", ["/bin/sh", "/bin/missing"])  # Alpine may have Bash, or not
+def test_without_glibc_the_error_names_it_and_its_advice_works(tmp_path, command, shell):
+    launcher = f'#!{shell}\nexec "${{0%/*}}/_internal/python"\n'.encode()
+    interpreter = Path(shutil.which("true")).read_bytes().replace(b"ld-linux-", b"ld-linux_")
+    package(tmp_path, {"kbroker": launcher, "_internal/python": interpreter})
     said = failure(tmp_path, command)
     assert "needs glibc" in said
     assert "set KBROKER_PROGRAM" in said
@@ -71,7 +75,7 @@ def test_without_glibc_the_error_names_it_and_its_advice_works(tmp_path, command
 
 def test_on_a_noexec_mount_the_error_names_it_and_its_advice_works(tmp_path, command):
     project = tmp_path / "project"
-    package(project, PROGRAM.read_bytes())
+    package(project, {"kbroker": PROGRAM.read_bytes()})
     is_java = command[0] == "java"
     variable, value = ("XDG_CACHE_HOME", tmp_path) if is_java else ("KBROKER_PROGRAM", PROGRAM)
     mounted = ["unshare", "--map-root-user", "--mount", "sh", "-c", MOUNT, project, *command]

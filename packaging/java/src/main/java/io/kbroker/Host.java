@@ -53,8 +53,9 @@ final class Host {
         String problem = misfit(first);
         if (problem != null) {
             process.destroyForcibly();
-            throw new BrokerFailedException(
-                    problem + "\nThis library needs kbroker " + Version.LIBRARY + " or later. " + Program.advice());
+            String advice = Obstacles.explain(program.path())
+                    .orElse("This library needs kbroker " + Version.LIBRARY + " or later. " + Program.advice());
+            throw new BrokerFailedException(problem + "\n" + advice);
         }
     }
 
