@@ -84,7 +84,7 @@ def packages() -> Iterator[tuple[Path, Path]]:
     for library in sorted(required_by("kbroker", "all")):
         for path in distribution(library).files or ():
             if path.parts[0] != ".." and is_used(name := Path(path)):  # scripts are in ../bin
-                yield PACKAGES / name, Path(path.locate())
+                yield PACKAGES / name, Path(str(path.locate()))
 
 
 def required_by(name: str, extra: str) -> set[str]:

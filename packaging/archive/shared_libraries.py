@@ -20,7 +20,8 @@ C_LIBRARY = re.compile(r"(ld-.*|libc\.musl.*|lib(c|m|mvec|dl|pthread|rt|util|res
 
 def add_shared_libraries(originals: dict[Path, Path], folder: Path) -> None:
     """Copy libraries into the interpreter's `folder`. `originals` has the source of each copy."""
-    system = {"darwin": MacOS, "win32": Windows}.get(sys.platform, Linux)()
+    others: dict[str, Linux | MacOS | Windows] = {"darwin": MacOS(), "win32": Windows()}
+    system = others.get(sys.platform, Linux())
     # A wheel's modules find the libraries of that wheel by themselves. On Windows, one may not.
     included = {each.resolve() for each in originals.values() if sys.platform != "win32"}
     pending = [(copy, each) for copy, each in originals.items() if system.is_native(each)]
