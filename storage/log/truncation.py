@@ -69,6 +69,13 @@ def truncation(log: Log, offset: int, now_ms: int) -> Iterator[Callable[[], None
         yield log.epochs.begin_write()
     yield partial(_sync, active.file.fsync)
     yield partial(_sync, log.directory.sync)
+    if log.with_descriptors(log.segments.active.next_offset) < log.log_end_offset:
+        # The log ends in a gap, which only a segment behind it can show to the next start. Without
+        # one, the replica would end below offsets that it has acknowledged to its leader.
+        if log.needs_epoch_save:
+            yield log.epochs.begin_write()
+        log.with_descriptors(partial(log.roll, now_ms))
+        yield partial(_sync, log.directory.sync)
 
 
 def truncate_fully_and_start_at(

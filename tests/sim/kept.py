@@ -40,6 +40,17 @@ EMPTIED_UNOPENED = replace(
 )
 # Runs that once failed, named for the bug in the product or in the simulated clients.
 KEPT = {
+    "a follower that was truncated into a gap of compaction led from a lower end after a restart": (
+        LongStorm(
+            3509958401,
+            nodes=4,
+            features=(
+                *(COMPACTED_TRANSACTIONS, AUTHORIZER, FULL_DISK, AGE),
+                *(OPERATOR, MISTAKES, BUSY_STARTS),
+            ),
+            clients=(),
+        )
+    ),
     "a renewal waited for the writes of other members until its lock had expired": ShareStorm(
         4196923489,
         (

@@ -29,7 +29,7 @@ MAY_SYNC = frozenset(
         "kbroker/broker/log_dirs/moves.py:Moves._exchange",
         # The copy of such a move restarts at its log's start. `_exchange` shares that code.
         "storage/log/truncation.py:truncate_fully_and_start_at",
-        # Once, when a segment follows one that recovery has truncated. The checkpoint already
+        # Once, when a segment follows one that was truncated. The checkpoint already
         # claims that it is durable, so the next recovery would skip it.
         "storage/log/recovery_point.py:Durability.sync_before_roll",
         # At most once in a leader epoch, if a roll comes before a thread has saved that epoch, and

@@ -222,6 +222,32 @@ def _crash(cut: str, call: int, is_power_lost: bool) -> bool:
     return has_crashed
 
 
+@pytest.mark.parametrize("is_clean", [True, False])
+@pytest.mark.parametrize("kept", [1, 0], ids=["behind a batch", "before the first batch"])
+@pytest.mark.parametrize(("offset", "end_offset"), [(3, 3), (6, 5)], ids=["in", "behind"])
+def test_a_log_that_is_truncated_at_a_gap_has_the_same_end_after_a_restart(
+    kept, offset, end_offset, is_clean, caplog
+):
+    disk = new_disk()
+    log = open_at(disk, replace(SMALL, segment_bytes=9 * ONE))
+    replicate(log, assigned((0, 1, 0)))
+    truncate_to(log, kept, NOW_MS)
+    replicate(log, assigned((5, 2, 0), (7, 1, 0)))
+    flush(log)
+
+    truncate_to(log, offset, NOW_MS)
+    assert log.log_end_offset == end_offset
+    if is_clean:
+        close(log)
+    else:
+        disk.power_loss(Random(1))
+    log = open_at(disk, clean=is_clean, recovery_point=end_offset)
+    log.verify_tail()
+
+    assert log.log_end_offset == end_offset
+    assert not (is_clean and caplog.messages)
+
+
 def test_restarting_a_log_after_a_clean_stop_logs_no_warning(caplog):
     disk = new_disk()
     log = open_at(disk)
@@ -238,7 +264,7 @@ def test_an_empty_read_is_at_the_end_only_behind_the_last_batch(is_active_empty:
     log = open_at(new_disk(), replace(SMALL, segment_bytes=(1 if is_active_empty else 2) * ONE))
     for base_offset in (0, 5):
         replicate(log, assigned((base_offset, 1, 0)))
-    truncate_to(log, 5, NOW_MS)
+    next(truncation(log, 5, NOW_MS))  # it may be read before its last step, which rolls
     assert (log.log_end_offset, not log.segments.active.size) == (5, is_active_empty)
     for offset in range(5):
         found = log.read(offset, 1, min_one=False)  # the batch exceeds this limit
