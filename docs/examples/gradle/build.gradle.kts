@@ -23,7 +23,7 @@ tasks.test {
 
 dependencies {
     implementation("org.apache.kafka:kafka-clients:4.4.0")
-    testImplementation("org.junit.jupiter:junit-jupiter:5.12.2")
+    testImplementation("org.junit.jupiter:junit-jupiter:6.1.3")
     testRuntimeOnly("org.junit.platform:junit-platform-launcher")
 }
 

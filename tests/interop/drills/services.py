@@ -25,10 +25,10 @@ from . import postgres, servers
 HERE = Path(__file__).parent
 ORDER_COUNT = 30
 SPRING = (
-    ("org.springframework.boot", "spring-boot-starter-kafka", "4.2.0"),
-    ("org.springframework.boot", "spring-boot-starter-jdbc", "4.2.0"),
+    ("org.springframework.boot", "spring-boot-starter-kafka", "4.2.1"),
+    ("org.springframework.boot", "spring-boot-starter-jdbc", "4.2.1"),
     ("org.postgresql", "postgresql", "42.7.15"),
-    ("org.slf4j", "slf4j-api", "2.0.17"),  # Spring Boot does not start with the older one
+    ("org.slf4j", "slf4j-api", "2.0.20"),  # Spring Boot does not start with the older one
 )
 PYTHON_PACKAGES = ("confluent-kafka==2.12.2", "psycopg[binary]==3.3.11")
 KAFKA_PYTHON = ("kafka-python==3.0.13", *environments.CODEC_LIBRARIES)

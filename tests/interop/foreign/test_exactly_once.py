@@ -49,11 +49,11 @@ CLIENTS = (
     *("java 2.8.2", "java 3.9.1", "java", "librdkafka", "kafka-python", "aiokafka"),
     *("franz-go", "sarama", "kafkajs", "spring", "flink incrementing", "flink pooling"),
 )
-SPRING = [("org.springframework.kafka", "spring-kafka", "4.0.0")]
+SPRING = [("org.springframework.kafka", "spring-kafka", "4.2.1")]
 FLINK = [
-    ("org.apache.flink", "flink-connector-kafka", "4.0.1-2.0"),
+    ("org.apache.flink", "flink-connector-kafka", "5.1.0-2.3"),
     *(
-        ("org.apache.flink", f"flink-{name}", "2.0.1")
+        ("org.apache.flink", f"flink-{name}", "2.3.0")
         for name in ("connector-base", "streaming-java", "clients")
     ),
 ]
@@ -99,7 +99,7 @@ def flink(naming: str, folder: Path) -> list[str]:
     """Return the command of the Flink loop. `naming` is its strategy for transactional ids."""
     checkpoints = folder / "checkpoints"
     checkpoints.mkdir()
-    jars = apache.jars(CACHE / "flink-2.0.1", FLINK)
+    jars = apache.jars(CACHE / "flink-2.3.0", FLINK)
     return java_program("FlinkLoop", jars, folder, str(checkpoints), naming.upper())
 
 
@@ -109,7 +109,7 @@ def command_of(client: str, folder: Path) -> list[str]:
         case "java":
             return java_program("Loop", client_libs(version or None), folder)
         case "spring":
-            return java_program("SpringLoop", apache.jars(CACHE / "spring-4.0.0", SPRING), folder)
+            return java_program("SpringLoop", apache.jars(CACHE / "spring-4.2.1", SPRING), folder)
         case "flink":
             return flink(version, folder)
         case "franz-go":

@@ -24,14 +24,14 @@ CONNECT_VERSION = "4.4.0"
 FILE_CONNECTOR = ("org.apache.kafka", "connect-file", "4.3.0")  # as in `connect_libs`
 CONNECT = (
     ("org.apache.kafka", "connect-runtime", CONNECT_VERSION),
-    ("org.slf4j", "slf4j-api", "2.0.17"),  # which ignores the silent binding that `jars` adds
-    ("org.slf4j", "slf4j-simple", "2.0.17"),
+    ("org.slf4j", "slf4j-api", "2.0.20"),  # which ignores the silent binding that `jars` adds
+    ("org.slf4j", "slf4j-simple", "2.0.20"),
 )
-SPRING_VERSION = "4.2.0"
+SPRING_VERSION = "4.2.1"
 SPRING = (
     ("org.springframework.boot", "spring-boot-starter-kafka", SPRING_VERSION),
     ("org.springframework.boot", "spring-boot-starter-jackson", SPRING_VERSION),
-    ("org.slf4j", "slf4j-api", "2.0.17"),  # Spring Boot does not start with the older one
+    ("org.slf4j", "slf4j-api", "2.0.20"),  # Spring Boot does not start with the older one
 )
 JSON_DESERIALIZER = "org.springframework.kafka.support.serializer.JacksonJsonDeserializer"
 SPRING_SETTINGS = {

@@ -86,6 +86,7 @@ _aiokafka = partial(_program, partial(python_command, "aiokafka", "aiokafka==0.1
 _quix = partial(
     _program, partial(python_command, "quix_streams", "quixstreams==3.28.1"), EXACTLY_ONCE
 )
+# The last release with the known bug that this program shows.
 _faststream = partial(
     _program, partial(python_command, "faststream", "faststream[kafka]==0.7.8"), AT_LEAST_ONCE
 )

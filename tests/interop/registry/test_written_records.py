@@ -25,7 +25,7 @@ from tests.kbroker.services.registry.shop import ORDERS
 
 JAVA_LIBRARIES = [
     ("org.apache.avro", "avro", "1.12.2"),
-    ("com.google.protobuf", "protobuf-java-util", "4.36.2"),
+    ("com.google.protobuf", "protobuf-java-util", "4.37.1"),
 ]
 MORE = [
     {"topic": "avro", "value": ORDERS["avro"] | {"payment": {"Invoice": {"ref": "r"}}}},

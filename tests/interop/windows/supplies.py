@@ -29,7 +29,7 @@ _base_handle = _get_underlying_socket
 _get_underlying_socket = lambda sock, which=None: _base_handle(sock)
 """
 JAVA_LIBS = (
-    ("org.junit.platform", "junit-platform-console-standalone", "1.11.4"),
+    ("org.junit.platform", "junit-platform-console-standalone", "6.1.3"),
     ("org.apache.kafka", "kafka-clients", "4.4.0"),
 )
 
@@ -129,7 +129,7 @@ def examples():
 
 
 def java_libs():
-    return apache.jars(CACHE / "junit-1.11.4", JAVA_LIBS)
+    return apache.jars(CACHE / "junit-6.1.3", JAVA_LIBS)
 
 
 def _patch(wheel, name, addition):

@@ -242,7 +242,7 @@ _BUGS: Final = (
     KnownBug(
         id="platformatic-fenced-at-restart",
         product=_PLATFORMATIC,
-        versions=("2.15.0",),
+        versions=("2.15.0", "2.20.0"),
         symptom="cannot restart a transactional producer",
         detail="It sends the id and epoch 0 in place of -1, and gets `PRODUCER_FENCED`.",
         fix="pass `producerId: -1n, producerEpoch: -1` to the constructor",
