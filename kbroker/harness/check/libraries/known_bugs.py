@@ -77,7 +77,7 @@ _BUGS: Final = (
     KnownBug(
         id="librdkafka-stalls-after-offset-fetch",
         product=_LIBRDKAFKA,
-        versions=("2.16",),
+        versions=("2.16", "2.17"),
         symptom="stops fetching if OffsetFetch gets `NOT_COORDINATOR` or an unknown error",
         detail="It stays in its group.",
         fix='exit when `poll` returns "Failed to fetch committed offsets"; give '
