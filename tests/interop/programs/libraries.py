@@ -84,7 +84,7 @@ _platformatic_transactions = partial(
 )
 _aiokafka = partial(_program, partial(python_command, "aiokafka", "aiokafka==0.15.0"), EXACTLY_ONCE)
 _quix = partial(
-    _program, partial(python_command, "quix_streams", "quixstreams==3.28.1"), EXACTLY_ONCE
+    _program, partial(python_command, "quix_streams", "quixstreams==3.28.2"), EXACTLY_ONCE
 )
 # The last release with the known bug that this program shows.
 _faststream = partial(
