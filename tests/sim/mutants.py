@@ -617,9 +617,9 @@ OF_DIRECTED_TESTS = [
     ),
     Mutant(
         "a new kept cluster has min.insync.replicas=1",  # simulated nodes have no launcher
-        "kbroker/local/cluster/files.py",
-        '_SAFE_MINIMUM: Final = {"min.insync.replicas": "2"}',
-        '_SAFE_MINIMUM: Final = {"min.insync.replicas": "1"}',
+        "kbroker/local/settings.py",
+        "config.default_replication_factor == 1 else 2",
+        "config.default_replication_factor == 1 else 1",
         scenario="tests/kbroker/cli/test_cluster_start.py",
     ),
     Mutant(
