@@ -12,6 +12,7 @@ from kbroker.storage.checkpoint.checkpoint_files import (
     read_partition_metadata,
     write_partition_metadata,
 )
+from kbroker.storage.errors import DiskFull
 from kbroker.storage.segment.log_segment import new_segment
 
 if TYPE_CHECKING:
@@ -86,8 +87,13 @@ class PartitionDirectory:
     def create_segment(self, base_offset: int, config: LogConfig, now_ms: int) -> LogSegment:
         """Create the files of a new segment."""
         segment = new_segment(self._disk, self.path, base_offset, config, now_ms, self._rng)
-        segment.create()
         self._durability.note_names(self.path)
+        try:
+            segment.create()
+        except DiskFull:
+            # The log goes on in its old segment, but the next start would end it at this one.
+            segment.unlink()
+            raise
         return segment
 
     def roll(self, segments: Segments, base_offset: int, config: LogConfig, now_ms: int) -> None:

@@ -366,6 +366,24 @@ def test_a_full_disk_refuses_appends_until_space_is_free(operation: str, after: 
     check_whole(open_at(disk, config), after + 8)
 
 
+@pytest.mark.parametrize("error", [errno.ENOSPC, errno.EMFILE], ids=errno.errorcode.get)
+@pytest.mark.parametrize("seed", range(4))
+def test_records_that_follow_a_half_created_segment_survive_a_power_loss(error, seed):
+    disk = new_disk()
+    log = open_at(disk)
+    fill(log, 3)
+    flush(log)
+    disk.fail_next("create", error, file_names.file_name(3, file_names.OFFSET_INDEX))
+    with pytest.raises(DiskFull):
+        append(log, 7)
+    append(log)  # a smaller batch still fits into the old segment
+    flush(log)
+    disk.power_loss(Random(seed))
+
+    log = open_at(disk, recovery_point=4)
+    assert (log.log_end_offset, base_offsets(log)) == (4, [0])
+
+
 def test_retention_deletes_old_segments_even_on_a_full_disk() -> None:
     disk = new_disk()
     log = open_at(disk, replace(SMALL, segment_bytes=2 * ONE, retention_bytes=2 * ONE))
