@@ -7,9 +7,7 @@ from typing import TYPE_CHECKING, Final
 import pytest
 
 from kbroker.storage import file_names
-from kbroker.storage.errors import (
-    OffsetOutOfRange,
-)
+from kbroker.storage.errors import DiskFull, OffsetOutOfRange
 from kbroker.storage.log.flush import flush
 from kbroker.storage.log.lifecycle import close, release_descriptors
 from kbroker.storage.log.retention import delete_old_segments
@@ -42,6 +40,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
     from kbroker.storage.log.unified_log import Log
+    from tests.sim.simulator.disk import SimDisk
 
 ONE = len(batch_of())
 
@@ -246,6 +245,52 @@ def test_a_log_that_is_truncated_at_a_gap_has_the_same_end_after_a_restart(
 
     assert log.log_end_offset == end_offset
     assert not (is_clean and caplog.messages)
+
+
+def log_with_gap(disk: SimDisk) -> Log:
+    """Return a log that lacks the offsets 2 to 4, and whose two leader epochs are not saved."""
+    log = open_at(disk)
+    replicate(log, assigned((0, 1, 0), (1, 1, 1), (5, 1, 1)))
+    return log
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_an_end_in_a_gap_survives_a_power_loss(seed):
+    disk = new_disk()
+    log = log_with_gap(disk)
+    flush(log)
+    truncate_to(log, 3, NOW_MS)
+    disk.power_loss(Random(seed))
+    assert open_at(disk, recovery_point=2).log_end_offset == 3
+
+
+def test_a_truncation_into_a_gap_saves_the_leader_epochs_in_a_step_before_it_rolls():
+    log = log_with_gap(new_disk())
+    for step in truncation(log, 3, NOW_MS):
+        step()
+        if not log.needs_epoch_save:
+            break
+    assert (log.needs_epoch_save, base_offsets(log)) == (False, [0])
+
+
+def test_a_truncation_into_a_gap_needs_no_space_for_a_producer_snapshot():
+    disk = new_disk()
+    log = log_with_gap(disk)
+    flush(log)
+    disk.fail_next("append", errno.ENOSPC, file_names.SNAPSHOT)
+    truncate_to(log, 3, NOW_MS)
+    assert file_names.file_name(3, file_names.SNAPSHOT) not in disk.list_dir(DIRECTORY)
+    disk.power_loss(Random(1))
+    assert open_at(disk, recovery_point=2).log_end_offset == 3
+
+
+def test_a_truncation_into_a_gap_fails_if_no_segment_can_mark_the_end():
+    disk = new_disk()
+    log = log_with_gap(disk)
+    disk.fail_next("create", errno.ENOSPC, file_names.file_name(3, file_names.LOG))
+    with pytest.raises(DiskFull):
+        truncate_to(log, 3, NOW_MS)
+    assert log.is_offline
 
 
 def test_restarting_a_log_after_a_clean_stop_logs_no_warning(caplog):
