@@ -58,7 +58,8 @@ def run_workload(conditions: Conditions, seed: int, search_deadline: float) -> C
 
     drawn = draw(conditions.available(), Random(seed))
     trials = [(settings, f"{seed} {number}") for number, settings in enumerate(drawn)]
-    began, failures = time.monotonic(), run_until_judged(trials, run, search_deadline)
+    began, at_first = time.monotonic(), run(trials)
+    failures = judged_again(trials, at_first, run, search_deadline)
     during = began, time.monotonic()
     findings = findings_of(trials, failures)
     search(findings[:SEARCHED_MAX], run, search_deadline)
@@ -71,20 +72,27 @@ def run_workload(conditions: Conditions, seed: int, search_deadline: float) -> C
         which = f"in {len(unjudged)} of {len(trials)} applications; the others kept the invariants"
         reason = f"{first.detail} ({which})"
         return replace(check, reason=reason, obstacle=obstacle, is_excused=first.is_excused)
+    if repeated := [one for one in at_first if one]:
+        which = f"{len(repeated)} of the workload's {len(trials)} applications"
+        detail = max(repeated, key=lambda one: one.is_excused).detail
+        check.reason = f"{which} passed only in a second run without the others. At first: {detail}"
     return replace(check, outcome=Outcome.EQUAL)
 
 
-def run_until_judged(trials: Sequence[Trial], run: Runner, deadline: float) -> list[Failure | None]:
-    """Run the trials, and then once more those without a verdict, unless the broker is to blame.
+def judged_again(
+    trials: Sequence[Trial], at_first: Sequence[Failure | None], run: Runner, deadline: float
+) -> list[Failure | None]:
+    """Return the failures after a second run of the trials without a verdict, if that may help.
 
     They then have the machine and a warm broker to themselves. That cannot help if they are many.
     """
-    failures = run(trials)
+    failures = list(at_first)
     failed = [index for index, one in enumerate(failures) if one]
     is_blamed = any(one and one.invariant for one in failures)
     if 0 < 2 * len(failed) <= len(trials) and not is_blamed and time.monotonic() <= deadline:
         for index, again in zip(failed, run([trials[index] for index in failed]), strict=True):
-            if again is None or again.invariant:  # otherwise an excused failure would be forgotten
+            # Mere slowness must not replace an excused failure, which the report counts.
+            if again is None or again.invariant or again.is_excused:
                 failures[index] = again
     return failures
 

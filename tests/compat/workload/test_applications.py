@@ -1,5 +1,6 @@
 """One application at a time, on a kbroker that a proxy gives bugs, limits or delays."""
 
+import re
 import time
 from math import inf
 
@@ -201,6 +202,14 @@ def test_an_excused_failure_is_a_difference_without_a_verdict(broker, monkeypatc
     monkeypatch.setattr(running, "run_application", run_application)
     check = running.run_workload(conditions_at(broker.bootstrap), 1, inf)
     assert (check.outcome, check.is_excused) == ("not judged", is_excused)
+
+
+def test_a_pass_in_the_second_run_names_the_failure_of_the_first(broker, monkeypatch):
+    failures = {"1 3": Failure(detail="late", is_excused=True)}
+    monkeypatch.setattr(running, "run_application", lambda _, __, seed: failures.pop(seed, None))
+    check = running.run_workload(conditions_at(broker.bootstrap), 1, inf)
+    assert check.outcome == "equal"
+    assert re.fullmatch(r"1 of the .* only in a second run .* At first: late", check.reason)
 
 
 def test_a_producer_that_cannot_send_half_of_its_writes_is_not_judged(with_plant):

@@ -43,7 +43,7 @@ def test_the_workload_can_be_skipped(broker, tmp_path):
 @pytest.mark.full
 def test_kbroker_keeps_the_invariants(new_broker, tmp_path):
     ended = compat(tmp_path, new_broker().bootstrap, "--check=workload")
-    assert ended.outcomes() == {"workload": ("equal", "")}, ended.out
+    assert ended.outcomes()["workload"][0] == "equal", ended.out
     assert (ended.status, ended.report["left_behind"]) == (0, [])
 
 

@@ -9,7 +9,7 @@ from kbroker.compat.reports.baseline import Baseline
 from kbroker.compat.reports.findings import findings_of as causes_of
 from kbroker.compat.reports.results import WORKLOAD, Check, Difference
 from kbroker.compat.workload.applications import Failure
-from kbroker.compat.workload.running import findings_of, run_until_judged, search
+from kbroker.compat.workload.running import findings_of, judged_again, search
 from kbroker.compat.workload.settings import Setting
 
 A, B, C, D = Setting.ACKS_0, Setting.GZIP, Setting.RACK, Setting.SEEKS
@@ -81,6 +81,7 @@ REFUSED = Failure(detail="not the leader", is_excused=True)
         ([None, LATE], [None], inf, [None, None]),
         ([None, LATE], [LOST], inf, [None, LOST]),
         ([None, LATE], [BEHIND], inf, [None, LATE]),
+        ([None, BEHIND], [LATE], inf, [None, LATE]),
         ([None, BEHIND], [None], inf, [None, None]),
         ([None, LATE], None, 0, [None, LATE]),
         ([LOST, LATE], None, inf, [LOST, LATE]),
@@ -92,11 +93,11 @@ def test_the_few_applications_without_a_verdict_run_once_more_alone(
     first, second, deadline, expected
 ):
     trials = [(frozenset(), str(number)) for number in range(len(first))]
-    rounds, results = [], iter([first, second])
+    rounds = []
 
     def run(some):
         rounds.append(some)
-        return list(next(results))
+        return second
 
-    assert run_until_judged(trials, run, deadline) == expected
-    assert rounds == ([trials, trials[1:]] if second else [trials])
+    assert judged_again(trials, first, run, deadline) == expected
+    assert rounds == ([trials[1:]] if second else [])
