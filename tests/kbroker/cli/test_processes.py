@@ -218,7 +218,8 @@ def test_serve_does_not_import_the_client_package() -> None:
     ).stdout.split()
     assert "kbroker.broker.node.broker" in out
     assert not [name for name in out if name.startswith("kbroker.client")]
-    for heavy in ("compression.zstd", "lz4", "snappy", "unittest"):
+    # Python's own shutil imports compression.zstd.
+    for heavy in ("kbroker.storage.record.zstd_library", "lz4", "snappy", "unittest"):
         assert heavy not in out
     assert IS_WINDOWS or "asyncio" not in out  # there Trio takes its pipes from asyncio
 

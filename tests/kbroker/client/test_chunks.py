@@ -4,6 +4,7 @@ import json
 import subprocess
 import sys
 from decimal import Decimal
+from functools import partial
 
 import pytest
 from hypothesis import given, settings
@@ -49,7 +50,7 @@ OBJECTS = st.builds(
     st.lists(st.sampled_from(CHANGES), max_size=2),
 )
 CONTEXTS = st.builds(
-    SchemaContext,
+    partial(SchemaContext),  # Hypothesis would evaluate the annotations of the class
     topic=st.just("t"),
     has_registry=st.booleans(),
     defaults=st.sampled_from([{}, {}, {}, {"key_subject": "s"}, {"value_encoding": "hex"}]),
