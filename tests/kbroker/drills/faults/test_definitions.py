@@ -26,7 +26,7 @@ OTHER_CODE = [
 ]
 # Words that also have another meaning: a question or a lane of the report, or a need of a suite.
 HOMONYMS = {
-    ("fault.py", "backlog"),
+    ("report_types.py", "backlog"),
     ("questions.py", "backlog"),
     ("outcome.py", "transactions"),
     ("timeline.py", "transactions"),
