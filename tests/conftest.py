@@ -12,7 +12,7 @@ import trio.testing
 from kbroker.common import threads
 from kbroker.pytest_plugin import _is_check_asked
 
-from . import randomness  # noqa: F401
+from . import randomness  # noqa: F401 (it loads the profile of Hypothesis)
 from .kit.signals import IS_WINDOWS, restore_signals
 from .on_windows import OnWindows
 from .scheduling import Scheduling
