@@ -20,6 +20,7 @@ from .append_info import AppendInfo
 
 if TYPE_CHECKING:
     from kbroker.storage.record.batch import BatchHeader
+    from kbroker.storage.segment.transaction_index import AbortedTransaction
 
     from .unified_log import Log
 
@@ -45,7 +46,7 @@ def append_to_active(
 
     Raises CorruptBatch, InvalidRecord (a batch does not fit `leader_epoch`), OffsetsOutOfOrder,
     UnexpectedAppendOffset (below the log's end), RollDue or DiskError. Nothing has been appended
-    then, and after DiskFull the log goes on.
+    then. After DiskFull the log goes on, and may end at the first batch if a gap lies before that.
 
     They go into one segment, even if that exceeds `segment.bytes` then: the leader may have larger
     segments.
@@ -59,38 +60,17 @@ def append_to_active(
         end_offset = log.log_end_offset
         return AppendInfo(end_offset, end_offset - 1, NO_TIMESTAMP, log.log_start_offset)
     producers = log.producers
-    last_offset = assigned.end_offset - 1
     aborted = producers.aborted_among(assigned.batches)
-    if aborted:
-        log.index_aborted(
-            aborted,
-            len(assigned.records),
-            assigned.first_offset,
-            last_offset,
-            assigned.max_timestamp,
-        )
-    try:
-        log.write(
-            assigned.records,
-            assigned.first_offset,
-            last_offset,
-            assigned.max_timestamp,
-            assigned.offset_of_max_timestamp,
-        )
-    except DiskError as error:
-        if not isinstance(error, DiskFull):
-            log.fail(error)
-        elif aborted:
-            log.unindex_aborted(assigned.first_offset)
-        raise
-    # Forget an epoch in which this replica led without writing. Otherwise batches that continue the
-    # epoch before it would move that epoch's start, and a later truncation would remove too much.
-    log.epochs.truncate_from_end(log.log_end_offset, write=False)
     first_epoch = assigned.batches[0][0].leader_epoch
-    if first_epoch >= 0 and 0 < log.log_start_offset == log.log_end_offset:
-        # The epoch's first batch may be below the log start, and compaction may have left a gap up
-        # to this one. A former leader must not keep its own records in that gap.
-        log.epochs.assign(first_epoch, log.log_start_offset, write=False)
+    try:
+        _write(log, assigned, aborted)
+    except DiskFull:
+        # A segment that was begun behind a gap is where the log would end after a restart.
+        if log.segments.active.base_offset > log.log_end_offset:
+            _continue_epochs(log, first_epoch)
+            log.log_end_offset = log.segments.active.base_offset
+        raise
+    _continue_epochs(log, first_epoch)
     for header, _ in assigned.batches:
         if header.leader_epoch >= 0 and log.epochs.latest_epoch != header.leader_epoch:
             log.epochs.assign(header.leader_epoch, header.base_offset, write=False)
@@ -100,7 +80,34 @@ def append_to_active(
         completed = producers.update(header, batch, now_ms)
         if completed is not None:
             producers.complete_transaction(completed)
+    last_offset = assigned.end_offset - 1
     return AppendInfo(assigned.first_offset, last_offset, NO_TIMESTAMP, log.log_start_offset)
+
+
+def _write(log: Log, assigned: _AssignedBatches, aborted: list[AbortedTransaction]) -> None:
+    """Write the batches and index the transactions that they abort, or do neither."""
+    records, first, last = assigned.records, assigned.first_offset, assigned.end_offset - 1
+    if aborted:
+        log.index_aborted(aborted, len(records), first, last, assigned.max_timestamp)
+    try:
+        log.write(records, first, last, assigned.max_timestamp, assigned.offset_of_max_timestamp)
+    except DiskError as error:
+        if not isinstance(error, DiskFull):
+            log.fail(error)
+        elif aborted:
+            log.unindex_aborted(first)
+        raise
+
+
+def _continue_epochs(log: Log, first_epoch: int) -> None:
+    """Prepare the leader epochs for the log's end to move on, to a batch of `first_epoch`."""
+    # Forget an epoch in which this replica led without writing. Otherwise batches that continue the
+    # epoch before it would move that epoch's start, and a later truncation would remove too much.
+    log.epochs.truncate_from_end(log.log_end_offset, write=False)
+    if first_epoch >= 0 and 0 < log.log_start_offset == log.log_end_offset:
+        # The epoch's first batch may be below the log start, and compaction may have left a gap up
+        # to this one. A former leader must not keep its own records in that gap.
+        log.epochs.assign(first_epoch, log.log_start_offset, write=False)
 
 
 class _AssignedBatches(NamedTuple):

@@ -14,7 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.storage.disk.interface import syncing
-from kbroker.storage.errors import DiskFull, OffsetOutOfRange
+from kbroker.storage.errors import OffsetOutOfRange
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -74,12 +74,7 @@ def truncation(log: Log, offset: int, now_ms: int) -> Iterator[Callable[[], None
         # one, the replica would end below offsets that it has acknowledged to its leader.
         if log.needs_epoch_save:
             yield log.epochs.begin_write()
-        try:
-            log.with_descriptors(partial(log.roll, now_ms))
-        except DiskFull:
-            # If only the producer snapshot found no space, a start replays from an earlier one.
-            if log.segments.active.base_offset < log.log_end_offset:
-                raise
+        log.with_descriptors(partial(log.roll, now_ms))
         yield partial(_sync, log.directory.sync)
 
 

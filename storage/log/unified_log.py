@@ -15,7 +15,7 @@ dropped pages. Only a restart with its recovery can go on.
 """
 
 import logging
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -463,25 +463,27 @@ class Log:
     def roll(self, now_ms: int, *, first_offset: int = 0) -> bool:
         """Start a segment at the log end, or at `first_offset` if that is higher.
 
-        Returns False if the empty active segment already starts there. Raises DiskError on failure.
-        It waits for the disk if the log `needs_epoch_save`.
+        Returns False if the empty active segment already starts there. Raises DiskError on failure,
+        and has begun no segment after DiskFull. It waits for the disk if the log
+        `needs_epoch_save`. After a roll above the log end, the caller must move that end.
         """
         base_offset = max(first_offset, self.log_end_offset)
         active = self.segments.active
         if active.base_offset == base_offset:
             assert not active.size, f"{self} has records at its end offset"
             return False
-        # After DiskFull it may be tried again, whether the segment has been begun or not.
         with self.offline_after_error(but_disk_full=True):
+            producers = self.producers
             if self.needs_epoch_save:
                 self.epochs.flush(self.log_end_offset)
             self.checkpoint_queue[self] = None
             self.directory.roll(self.segments, base_offset, self.config, now_ms)
-            producers = self.producers
             producers.map_end_offset = base_offset
-            snapshot = producers.take_snapshot(sync=False)
-            if snapshot is not None:
-                self.directory.note_unsynced(snapshot)
+            # Without this snapshot, a start replays from an earlier one, and retention rebuilds it.
+            with suppress(DiskFull):
+                snapshot = self.with_descriptors(partial(producers.take_snapshot, sync=False))
+                if snapshot is not None:
+                    self.directory.note_unsynced(snapshot)
         return True
 
     def roll_for(self, due: RollDue) -> None:

@@ -11,6 +11,7 @@ exchange, only the copy may be left, and `LogStore.open` makes it the log.
 
 import logging
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -332,15 +333,19 @@ class Moves:
             self._follow_start(move)
             if move.future.log_end_offset == move.partition.log_end_offset:
                 return False  # the remaining records were deleted meanwhile
-            found = self._next(move)
-            content = await trio.to_thread.run_sync(found.read)
-            await trio.lowlevel.checkpoint_if_cancelled()
-            self._follow_batch(move, content)
+            end_offset, found = move.partition.log_end_offset, self._next(move)
+            if found is not None:
+                content = await trio.to_thread.run_sync(found.read)
+                await trio.lowlevel.checkpoint_if_cancelled()
+                self._follow_batch(move, content)
             if move.future.needs_epoch_save:
                 await self._sync(move)  # or a roll would sync them on the event loop
             if move.is_checkpoint_due:
                 await self._checkpoint(move)
-            self._append(move, content)
+            if found is None:
+                self._skip_gap(move, end_offset)
+            else:
+                self._append(move, content)
             return False
         await self._sync(move)
         if move.accepted is None:
@@ -375,13 +380,13 @@ class Moves:
             await trio.to_thread.run_sync(step)
             await trio.lowlevel.checkpoint_if_cancelled()
 
-    def _next(self, move: Move) -> FileRange:
-        """Return the next range of the log that the copy lacks."""
+    def _next(self, move: Move) -> FileRange | None:
+        """Return the next range of the log that the copy lacks, or None if the rest is a gap."""
         source, offset = move.partition.log, move.future.log_end_offset
         bytes_max = min(COPIED_AT_ONCE_BYTES, move.future.config.segment_bytes)
         rate = self._configs.throttle(MOVE_RATE)
         found = source.read(offset, bytes_max if rate is None else min(bytes_max, rate)).records
-        if found is None:
+        if found is None and source.segments.active.base_offset != source.log_end_offset:
             raise CorruptBatch(f"{source} has no batch at or after offset {offset}")
         return found
 
@@ -401,11 +406,23 @@ class Moves:
             now_ms=self._clock.wall_ms(),
             origin=Origin.REPLICATION,
         )
-        # The batches do not show where an epoch began if compaction has removed its first ones.
-        epochs = move.partition.log.epochs.entries
-        future.epochs.replace(each for each in epochs if each[1] < future.log_end_offset)
+        self._follow_epochs(move)
         future.producers.on_high_watermark(move.partition.high_watermark)
         self._owed_bytes += len(content)
+
+    def _skip_gap(self, move: Move, end_offset: int) -> None:
+        """End the copy like its log, at an empty segment behind a gap of compaction."""
+        future = move.future
+        future.with_descriptors(
+            partial(future.roll, self._clock.wall_ms(), first_offset=end_offset)
+        )
+        future.log_end_offset = end_offset
+        self._follow_epochs(move)
+
+    def _follow_epochs(self, move: Move) -> None:
+        # The batches do not show where an epoch began if compaction has removed its first ones.
+        future, epochs = move.future, move.partition.log.epochs.entries
+        future.epochs.replace(each for each in epochs if each[1] < future.log_end_offset)
 
     async def _sync(self, move: Move) -> None:
         """Flush the copy and write its checkpoints."""
@@ -439,7 +456,8 @@ class Moves:
             return False
         self._follow_start(move)
         while future.log_end_offset < source.log_end_offset:
-            found = self._next(move)
+            if (found := self._next(move)) is None:
+                return False
             copied_bytes += len(found)
             if copied_bytes > COPIED_AT_ONCE_BYTES:
                 return False

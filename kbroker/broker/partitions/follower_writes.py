@@ -48,9 +48,9 @@ async def wait_flushed(partition: Partition) -> None:
 
 def _append(partition: Partition, records: memoryview, now_ms: int) -> None:
     log = partition.log
-    epoch_before = log.epochs.latest_epoch
+    epoch_before, end_before = log.epochs.latest_epoch, log.log_end_offset
     try:
-        info = append_to_active(
+        append_to_active(
             log,
             records,
             leader_epoch=partition.leader_epoch,
@@ -60,8 +60,15 @@ def _append(partition: Partition, records: memoryview, now_ms: int) -> None:
     except DiskError as error:
         partition.note_failure(error)
         raise
+    finally:
+        if log.log_end_offset != end_before:  # also on a full disk, which may leave it behind a gap
+            _note_new_end(partition, epoch_before, end_before)
+
+
+def _note_new_end(partition: Partition, epoch_before: int | None, end_before: int) -> None:
+    log = partition.log
     if log.epochs.latest_epoch != epoch_before and partition.on_new_epoch is not None:
         partition.on_new_epoch(partition)
     flush_messages = log.config.flush_messages
     if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
-        partition.begin_flush(info.first_offset)
+        partition.begin_flush(end_before)

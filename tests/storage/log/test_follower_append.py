@@ -21,6 +21,7 @@ from tests.storage.logs import (
     NOW_MS,
     SMALL,
     abort_of,
+    append,
     assigned,
     batch_of,
     fill,
@@ -144,6 +145,29 @@ def test_a_follower_append_that_hits_a_full_disk_leaves_the_epoch_cache_unchange
     assert log.epochs.entries == [(1, 0)]
     replicate(log, fetched)
     assert log.epochs.entries == [(1, 0), (2, 2)]
+
+
+@pytest.mark.parametrize("full_for", [[file_names.LOG], [".snapshot", file_names.LOG]], ids=str)
+@pytest.mark.parametrize("behind", [7, 2**32])
+def test_a_follower_whose_disk_fills_as_it_rolls_behind_a_gap_can_lead_and_restart_at_its_end(
+    behind: int, full_for: list[str]
+) -> None:
+    disk = new_disk()
+    config = replace(SMALL, segment_bytes=len(assigned((0, 1, 1))))
+    log = open_at(disk, config)
+    replicate(log, assigned((0, 1, 1)))
+    log.assign_epoch(2)  # in which it leads without writing
+    for file in full_for:
+        disk.fail_next("append", errno.ENOSPC, file)
+    with pytest.raises(DiskFull):
+        replicate(log, assigned((behind, 1, 1)))
+    assert log.producers.snapshots.offsets == (() if ".snapshot" in full_for else (behind,))
+    assert (log.log_end_offset, log.epochs.entries) == (behind, [(1, 0)])
+    assert append(log, leader_epoch=3).first_offset == behind
+    disk.process_ended()
+    recovered = open_at(disk, config, recovery_point=0)
+    assert [BatchHeader(batch).base_offset for batch in recovered.batches(0)] == [0, behind]
+    assert recovered.epochs.entries == [(1, 0), (3, behind)]
 
 
 def test_a_follower_checks_the_crc() -> None:

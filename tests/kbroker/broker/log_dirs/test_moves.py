@@ -25,6 +25,7 @@ from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import MetaProperties
 from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache
 from kbroker.storage.log.lifecycle import close
+from kbroker.storage.log.truncation import truncate_to
 from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.storage.record.batch import BatchHeader
 from kbroker.wire.codes import ResourceType
@@ -265,6 +266,19 @@ async def test_a_moved_log_keeps_the_leader_epochs_whose_first_batches_are_compa
     rig.partition.log.epochs.replace(epochs := [(0, 0), (2, 2), (3, 5)])
     log = await moved(rig, nursery)
     assert log.epochs.entries == LeaderEpochCache(rig.disk, log.directory.path).entries == epochs
+
+
+@pytest.mark.parametrize("first", [0, 5], ids=["behind a batch", "without a batch"])
+async def test_a_log_that_ends_in_a_gap_of_compaction_moves_and_keeps_its_end(
+    nursery: trio.Nursery, first: int
+) -> None:
+    rig = MovablePartition(replicas=(2, NODE_ID))
+    replicate(rig.partition.log, assigned((first, 1, 0), (7, 1, 3)))
+    truncate_to(rig.partition.log, 3, NOW_MS)
+    epochs = list(rig.partition.log.epochs.entries)
+    log = await moved(rig, nursery)
+    assert (log.log_end_offset, log.epochs.entries) == (3, epochs)
+    assert rig.restarted(TARGET).partition.log.log_end_offset == 3
 
 
 async def test_an_unfinished_copy_keeps_its_epoch_through_a_move_and_a_restart(

@@ -18,7 +18,7 @@ from kbroker.compat.kit import batches, request_for
 from kbroker.harness.control.agent import ageing
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import read_leader_epochs
-from kbroker.storage.errors import RollDue
+from kbroker.storage.errors import DiskFull, RollDue
 from kbroker.storage.log import validator
 from kbroker.storage.log.flush import begin_flush, finish_flush, flush
 from kbroker.storage.log.truncation import increment_log_start_offset
@@ -335,3 +335,15 @@ def test_a_logs_only_epoch_is_saved_before_a_roll_if_the_file_still_has_others(p
     assert partition.log.epochs.entries == [(7, 2)]
     with pytest.raises(RollDue):
         replicate(partition, 3, NOW_MS)
+
+
+def test_a_follower_that_a_full_disk_leaves_behind_a_gap_waits_for_the_sync_of_that_end(path):
+    config = LogConfig(segment_ms=SEGMENT_MS, segment_index_bytes=4096, flush_messages=1)
+    partition = path.add("t", 0, config=config)
+    replicate(partition, 0, EARLIER_MS)
+    flush(partition.log, NOW_MS)
+    partition.flushing = None
+    path.disk.fail_next("append", errno.ENOSPC, ".log")
+    with pytest.raises(DiskFull):
+        replicate(partition, 7, NOW_MS)
+    assert (partition.log_end_offset, partition.flushing.held_from) == (7, 1)
