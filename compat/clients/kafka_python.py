@@ -6,6 +6,7 @@ from typing import Any
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.codec import has_lz4
+from kafka.errors import BrokerResponseError
 from kafka.structs import OffsetAndMetadata
 
 from kbroker.compat import login
@@ -53,10 +54,15 @@ class KafkaPython:
             )
             for record in records
         ]
-        producer.flush(timeout=_TIMEOUT_S)
-        offsets = [future.get(timeout=_TIMEOUT_S).offset for future in futures]
-        producer.close()
-        return offsets
+        try:
+            producer.flush(timeout=_TIMEOUT_S)
+            # The other records of a refused batch get another error, and batches vary between runs.
+            for future in futures:
+                if isinstance(future.exception, BrokerResponseError):
+                    raise future.exception
+            return [future.get(timeout=_TIMEOUT_S).offset for future in futures]
+        finally:
+            producer.close(timeout=0)
 
     def read(self, bootstrap: str, counts: dict[str, int]) -> dict[str, list[Fetched]]:
         consumer = _consumer(bootstrap)

@@ -42,12 +42,12 @@ class Librdkafka:
             }
         )
         offsets = [-1] * len(records)
-        errors: list[Exception] = []
+        errors: list[KafkaError] = []
         for i, record in enumerate(records):
 
             def delivered(error: Any, message: Message, i: int = i) -> None:
                 if error is not None:
-                    errors.append(KafkaException(error))
+                    errors.append(error)
                 else:
                     offsets[i] = message.offset() or 0
 
@@ -63,7 +63,9 @@ class Librdkafka:
             producer.poll(0)
         left = producer.flush(_TIMEOUT_S)
         if errors:
-            raise errors[0]
+            # The other records of a refused batch get a negative code, which is librdkafka's own,
+            # and batches vary between runs.
+            raise KafkaException(next((one for one in errors if one.code() > 0), errors[0]))
         assert not left, f"{left} records are not delivered"
         return offsets
 

@@ -19,7 +19,7 @@ from kbroker.compat.raw import Connector
 from kbroker.compat.reports import SUFFIXES, conclude
 from kbroker.compat.reports.areas import AREAS
 from kbroker.compat.reports.baseline import BaselineError, read_baseline
-from kbroker.compat.reports.results import WORKLOAD, Obstacle, Outcome, Run
+from kbroker.compat.reports.results import Obstacle, Run
 
 from .crashes import StartedRun
 from .experiment import excuse_by_experiment
@@ -178,5 +178,4 @@ def _check(rounds: Rounds, plan: RunPlan, start_command: str | None, reports: li
         run.ended = run.ended or str(error)
     if slow := sum(check.obstacle is Obstacle.TOO_SLOW for check in run.checks):
         run.notes.append(f"Checks that were too slow to judge: {slow}. A lower --at-once may help.")
-    passed = (check for check in run.checks if check.outcome is Outcome.EQUAL)
-    run.notes += [f"{check.reason}." for check in passed if check.id == WORKLOAD and check.reason]
+    run.notes += [check.note for check in run.checks if check.note]

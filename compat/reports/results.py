@@ -122,6 +122,7 @@ class Check:
     not_compared: list[str] = field(default_factory=list)  # names of steps
     obstacle: Obstacle | None = None
     is_excused: bool = False  # whether it has no verdict although it differs
+    note: str = ""  # a sentence for the report's notes
     # The rows of a test in the matrix.
     items: frozenset[int] = frozenset()
     client: str | None = None

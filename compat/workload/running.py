@@ -75,7 +75,7 @@ def run_workload(conditions: Conditions, seed: int, search_deadline: float) -> C
     if repeated := [one for one in at_first if one]:
         which = f"{len(repeated)} of the workload's {len(trials)} applications"
         detail = max(repeated, key=lambda one: one.is_excused).detail
-        check.reason = f"{which} passed only in a second run without the others. At first: {detail}"
+        check.note = f"{which} passed only in a second run without the others. At first: {detail}."
     return replace(check, outcome=Outcome.EQUAL)
 
 

@@ -209,7 +209,7 @@ def test_a_pass_in_the_second_run_names_the_failure_of_the_first(broker, monkeyp
     monkeypatch.setattr(running, "run_application", lambda _, __, seed: failures.pop(seed, None))
     check = running.run_workload(conditions_at(broker.bootstrap), 1, inf)
     assert check.outcome == "equal"
-    assert re.fullmatch(r"1 of the .* only in a second run .* At first: late", check.reason)
+    assert re.fullmatch(r"1 of the .* only in a second run .* At first: late.", check.note)
 
 
 def test_a_producer_that_cannot_send_half_of_its_writes_is_not_judged(with_plant):

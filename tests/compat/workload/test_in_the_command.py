@@ -3,6 +3,7 @@
 import pytest
 
 from kbroker.compat.command import main
+from kbroker.compat.reports.results import Check, Outcome
 from tests.compat.command.running import compat
 from tests.compat.planted.bugs import FETCHED, each
 from tests.compat.planted.proxy import behind_proxy
@@ -38,6 +39,14 @@ def test_a_failure_is_one_cause_with_its_seed_and_settings(new_broker, tmp_path,
 def test_the_workload_can_be_skipped(broker, tmp_path):
     ended = compat(tmp_path, broker.bootstrap, "--check=workload", "--skip=workload")
     assert ended.outcomes() == {"workload": ("not judged", "left out by --skip workload")}
+
+
+def test_the_note_of_a_check_is_printed_and_reported(tmp_path, monkeypatch):
+    check = Check("workload", "workload", Outcome.EQUAL, note="It passed only in a second run.")
+    monkeypatch.setattr(main.Rounds, "run_round", lambda self, _: self.run.checks.append(check))
+    ended = compat(tmp_path, "127.0.0.1:1")
+    assert (ended.status, ended.report["notes"]) == (0, [check.note])
+    assert check.note in ended.out
 
 
 @pytest.mark.full
