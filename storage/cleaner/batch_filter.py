@@ -163,6 +163,8 @@ class BatchCleaner:
             return None
         self.looked_into += 1
         data = payload(batch, header, self._decompressed_bytes_max)
+        if header.record_count > 0 and self._retains_all(header, data):
+            return Kept(batch, header.max_timestamp, header.last_offset)
         kept, has_tombstone = self._retain(header, data, self._end_offset)
         if not kept:
             return None
@@ -171,6 +173,13 @@ class BatchCleaner:
         if len(kept) == header.record_count:
             return Kept(batch, header.max_timestamp, header.last_offset)
         return _with_records(header, data, kept, None)
+
+    def _retains_all(self, header: BatchHeader, data: bytes) -> bool:
+        count, base_offset = header.record_count, header.base_offset
+        try:
+            return scanner.retains_all(data, count, base_offset, self._survivors, self._latest)
+        except MALFORMED as error:
+            raise invalid_record(error) from error
 
     def _retain(
         self, header: BatchHeader, data: bytes, end_offset: int

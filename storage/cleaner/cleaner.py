@@ -366,7 +366,9 @@ class _Writer:
 
     def flush(self) -> None:
         if self._batches:
-            self._segment.append(b"".join(self._batches), self._last_offset, *self._largest)
+            is_alone = len(self._batches) == 1  # as a large batch is, which needs no copy
+            content = memoryview(self._batches[0]) if is_alone else b"".join(self._batches)
+            self._segment.append(content, self._last_offset, *self._largest)
             self._batches, self._size, self._largest = [], 0, (-1, 0)
 
 

@@ -207,6 +207,24 @@ def map_keys(
     return new_bytes
 
 
+def retains_all(
+    data: bytes, count: i64, base_offset: int, survivors: set[int], latest: dict[bytes, int]
+) -> bool:
+    """Return whether each record has a value and is the last of its key, as `retain` judges it.
+
+    That is the common case of a cleaned log, and needs no object for each record.
+    """
+    end: i64 = 0
+    for _index in range(count):
+        at, end, _ = _begin_record(data, end)
+        offset_delta, key_at, key_end = _find_key(data, at, end)
+        if not _is_last(data, key_at, key_end, base_offset + offset_delta, survivors, latest):
+            return False
+        if _is_tombstone(data, key_at, key_end):
+            return False
+    return True
+
+
 def retain(
     data: bytes,
     count: i64,
@@ -229,11 +247,9 @@ def retain(
         offset_delta, key_at, key_end = _find_key(data, at, end)
         offset = base_offset + offset_delta
         is_mapped = offset < end_offset
-        is_doubtful = is_mapped and offset not in survivors
-        if is_doubtful and (key_end < key_at or latest.get(data[key_at:key_end], -1) > offset):
+        if is_mapped and not _is_last(data, key_at, key_end, offset, survivors, latest):
             continue
-        value_size, _ = _varint(data, key_at if key_end < key_at else key_end)
-        if value_size < 0:
+        if _is_tombstone(data, key_at, key_end):
             if is_mapped and not keeps_tombstones:
                 continue
             has_tombstone = True
@@ -475,6 +491,24 @@ def _find_key(data: bytes, at: i64, end: i64) -> tuple[int, i64, i64]:
     if at + size >= end or at >= end:
         raise ValueError("a key exceeds the end of its record")
     return offset_delta, at, at + size
+
+
+def _is_last(
+    data: bytes,
+    key_at: i64,
+    key_end: i64,
+    offset: int,
+    survivors: set[int],
+    latest: dict[bytes, int],
+) -> bool:
+    if offset in survivors:
+        return True
+    return key_end >= key_at and latest.get(data[key_at:key_end], -1) <= offset
+
+
+def _is_tombstone(data: bytes, key_at: i64, key_end: i64) -> bool:
+    value_size, _ = _varint(data, key_at if key_end < key_at else key_end)
+    return value_size < 0
 
 
 def _skip_headers(data: bytes, at: i64) -> i64:

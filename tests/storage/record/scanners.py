@@ -146,6 +146,7 @@ def _compact(module, data, count, new_delta):
         kept, has_tombstone = module.retain(data, count, *known, keeps_tombstones)
         joined = module.join(data, kept, [delta or new_delta for *_, delta in kept])
         results.append((_decode(joined, len(kept)), has_tombstone))
+    results.append(module.retains_all(data, count, BASE_OFFSET, survivors, latest))
     return results
 
 
@@ -164,4 +165,10 @@ def _compacted(found, new_delta):
             )
         ]
         results.append((kept, any(each[3] is None for each in kept)))
+    results.append(
+        all(
+            value is not None and (at in survivors or (key is not None and last.get(key, at) <= at))
+            for at, _, key, value, _ in found
+        )
+    )
     return results
