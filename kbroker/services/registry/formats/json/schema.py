@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from kbroker.services.registry.formats.misfit import Path
     from kbroker.services.registry.formats.parsed import Imports, Variant
 
-_EXACT: Final = frozenset((str, int, bool))
+_EXACT: Final = frozenset((str, int, bool, type(None)))
 
 
 class JsonSchema:
@@ -72,7 +72,10 @@ def _exact(value: object, path: Path) -> object:
             for name, each in value.items()
         }
     if isinstance(value, list):
-        return [_exact(each, (path, index)) for index, each in enumerate(value)]
+        return [
+            each if type(each) in _EXACT else _exact(each, (path, index))
+            for index, each in enumerate(value)
+        ]
     if not isinstance(value, (float, Decimal, bytes)):
         return value
     if isinstance(value, bytes) or not (number := Decimal(str(value))).is_finite():

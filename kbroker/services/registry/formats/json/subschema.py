@@ -66,6 +66,8 @@ class Subschema:
         self._targets: dict[tuple[str, bool], tuple[Subschema, tuple[int, int]]] = {}
         # By a value's class: each keyword's name, rule, the rule's length, and check.
         self._plans: dict[type, list[tuple[str, Any, int, Any]]] = {}
+        # The cost of `errors` for each class of scalars that needs no check, as most fields do.
+        self._steps_without_checks: dict[type, int] = {}
 
     def is_type(self, instance: object, name: str) -> bool:
         if (classes := _CLASSES.get(name)) is None:
@@ -88,6 +90,9 @@ class Subschema:
             child = self._document.subschema(schema, scope)
             if child.is_kept:
                 self._children[id(schema)] = child
+        if (steps := child._steps_without_checks.get(type(instance))) is not None:
+            spend(steps)
+            return ()
         return child.errors(instance, path)
 
     def errors(self, value: object, path: str | int | None = None) -> Iterator[Any]:
@@ -123,6 +128,9 @@ class Subschema:
             for name, rule in ([("$ref", schema["$ref"])] if is_alone else schema.items())
             if (check := self.keywords.get(name)) is not None
         ]
+        if not isinstance(value, dict | list) and not any(check for *_, check in plan):
+            steps = sum(1 + rule_length // 4 for _, _, rule_length, _ in plan)
+            self._steps_without_checks[kind] = 3 + len(schema) // 8 + steps
         return plan
 
     def _located(
