@@ -11,6 +11,7 @@ import tarfile
 import tomllib
 import zipfile
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 from packaging.requirements import Requirement
@@ -221,6 +222,31 @@ def test_other_versions_cause_a_new_build_whose_failure_keeps_the_earlier_progra
 
     kept = (tmp_path / "kbroker/_internal/versions.txt").read_text("utf-8")
     assert kept.splitlines()[1:] == pinned_lines()
+
+
+@needs_posix("paths with slashes")
+def test_a_macos_framework_is_copied_under_another_name_than_the_interpreter(tmp_path, monkeypatch):
+    """Both are called Python, and the disk of a Mac ignores case."""
+    framework = tmp_path / "Python.framework/Versions/3.15/Python"
+    original, folder = tmp_path / "original", tmp_path / "_internal"
+    for path in (framework, original, folder / "python"):
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(str(path), "utf-8")
+    monkeypatch.setitem(sys.modules, "lief", ModuleType("lief"))
+    names = runpy.run_path(str(ROOT / "packaging/archive/shared_libraries.py"))
+    add, macos, commands = names["add_shared_libraries"], names["MacOS"], []
+    macos.is_native = lambda _, path: True
+    macos.find_libraries = lambda _, path: {str(framework): framework} if path == original else {}
+
+    with monkeypatch.context() as mac:
+        mac.setattr(sys, "platform", "darwin")
+        mac.setattr(subprocess, "run", lambda command, check: commands.append(command))
+        add({folder / "python": original}, folder)
+
+    _, _, _, new_name, _ = commands[0]
+    copy = folder / new_name.removeprefix("@loader_path/")
+    assert copy.name.lower() != "python"
+    assert copy.read_bytes() == framework.read_bytes()
 
 
 def test_an_unknown_choice_of_versions_is_refused(archive_build, monkeypatch):

@@ -29,11 +29,17 @@ def add_shared_libraries(originals: dict[Path, Path], folder: Path) -> None:
         found = system.find_libraries(original)
         needed = {name: path for name, path in found.items() if path.resolve() not in included}
         for name, path in needed.items():
-            if not (target := folder / Path(name).name).exists():
+            if not (target := folder / name_of_copy(name)).exists():
                 shutil.copyfile(path, target)
                 pending.append((target, path))
         if needed:
             system.redirect(copy, list(needed), os.path.relpath(folder, copy.parent))
+
+
+def name_of_copy(library: str) -> str:
+    # The framework Python would collide with the interpreter on a disk that ignores case.
+    name = Path(library).name
+    return f"{name}.dylib" if ".framework/" in library else name
 
 
 class Linux:
@@ -83,7 +89,7 @@ class MacOS:
     def redirect(self, path: Path, names: list[str], relative: str) -> None:
         changes = []
         for name in names:
-            changes += ["-change", name, f"@loader_path/{relative}/{Path(name).name}"]
+            changes += ["-change", name, f"@loader_path/{relative}/{name_of_copy(name)}"]
         subprocess.run(["install_name_tool", *changes, path], check=True)
         subprocess.run(["codesign", "--force", "--sign", "-", path], check=True)
 
