@@ -14,7 +14,7 @@ ROOT = Path(__file__).parents[1]
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the bash of macOS is too old")
 
 
-def run_without_tools(folder, files):
+def run_without_tools(folder, files, *words):
     """Run `.ci/full` on empty test files, with programs that only print their arguments."""
     shutil.copytree(ROOT / ".ci", folder / ".ci")
     with (folder / ".ci/tools").open("a", encoding="utf-8") as tools:
@@ -27,7 +27,7 @@ def run_without_tools(folder, files):
         program = folder / ".venv/bin" / name
         program.write_text('#!/bin/sh\necho "disk=$KBROKER_TEST_DISK $*"\n', "utf-8")
         program.chmod(0o755)
-    command = ["env", "-u", "KBROKER_TEST_DISK", "bash", folder / ".ci/full"]
+    command = ["env", "-u", "KBROKER_TEST_DISK", "bash", folder / ".ci/full", *words]
     return subprocess.check_output(command, encoding="utf-8")
 
 
@@ -56,3 +56,14 @@ def test_every_test_file_runs_in_exactly_one_part(tmp_path):
     runs = Counter(file for call in calls for file in selected(call, files))
     assert len(files) > 500
     assert [file for file in files if runs[file] != 1] == []
+
+
+@pytest.mark.parametrize("path", ["tests", "tests/kbroker", "tests/kbroker/test_a.py"])
+def test_a_path_runs_the_test_files_that_lie_directly_in_a_folder_of_parts(tmp_path, path):
+    files = ["tests/test_a.py", "tests/kbroker/test_a.py", "tests/kbroker/cli/test_a.py"]
+    files += ["tests/interop/web/test_a.py", "compat/clients/test_a.py"]
+
+    calls = run_without_tools(tmp_path, files, path).splitlines()
+
+    runs = [file for call in calls for file in selected(call, files)]
+    assert sorted(runs) == sorted(below([path], files))
