@@ -24,6 +24,7 @@ from kbroker.controller.image.parts import LOST_DIRECTORY, MIGRATING_DIRECTORY
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import MetaProperties
 from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache
+from kbroker.storage.errors import DiskFull
 from kbroker.storage.log.lifecycle import close
 from kbroker.storage.log.truncation import truncate_to
 from kbroker.storage.log_dir.startup import open_log_dir
@@ -279,6 +280,23 @@ async def test_a_log_that_ends_in_a_gap_of_compaction_moves_and_keeps_its_end(
     log = await moved(rig, nursery)
     assert (log.log_end_offset, log.epochs.entries) == (3, epochs)
     assert rig.restarted(TARGET).partition.log.log_end_offset == 3
+
+
+async def test_a_log_that_comes_to_end_in_a_gap_just_before_the_exchange_keeps_its_end(
+    nursery: trio.Nursery,
+) -> None:
+    rig = MovablePartition(replicas=(2, NODE_ID))
+    replicate(rig.partition.log, assigned((0, 1, 0)))
+    await rig.start(nursery)
+    rig.moves.begin(rig.partition, rig.target)
+    await let_time_pass_until(lambda: rig.controller.told)
+    rig.disk.fail_next("append", errno.ENOSPC, "/home/t-0/00000000004294967296.log")
+    with pytest.raises(DiskFull):
+        replicate(rig.partition.log, assigned((2**32, 1, 0)))
+    rig.controller.may_answer.set()
+    await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
+    log = rig.partition.log
+    assert (log.directory.log_dir, log.log_end_offset) == ("/target", 2**32)
 
 
 async def test_an_unfinished_copy_keeps_its_epoch_through_a_move_and_a_restart(
