@@ -4,6 +4,7 @@ import gc
 import json
 import tracemalloc
 import urllib.parse
+from contextlib import suppress
 from decimal import Decimal
 
 import jsonschema
@@ -12,6 +13,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kbroker.common.inputs import UserError
+from kbroker.services.registry.budget import Budget, within
+from kbroker.services.registry.formats.json.schema import JsonSchema
+from kbroker.services.registry.formats.misfit import Misfit
+from kbroker.services.registry.formats.parsed import Mode, Variant
 from tests.kbroker.services.registry.payloads import decode, encode, refusal
 
 DRAFTS = [
@@ -301,3 +306,17 @@ def test_a_schema_keeps_about_as_much_memory_as_the_cache_assumes(example):
 def test_keywords_beside_a_reference_count_only_since_draft_2019(draft):
     schema = {"$schema": draft, "$ref": "#/definitions/n", "definitions": {"n": NUMBER}}
     assert fits(schema | {"minimum": 2}, 1) == (draft in DRAFTS[:3])
+
+
+@pytest.mark.parametrize("kind", ["integer", ["null", "boolean", "string", "integer"]], ids=str)
+def test_a_scalar_costs_as_many_steps_when_its_subschema_is_cached(kind):
+    text = json.dumps({"properties": {"a": {"type": kind}}})
+    costs = []
+    for earlier in ("text", 2):  # only the second has the class of the measured value
+        schema = JsonSchema(text, (), Mode.NEW)
+        with suppress(Misfit):
+            schema.encode({"a": earlier}, Variant())
+        with within(budget := Budget()):
+            schema.encode({"a": 1}, Variant())
+        costs.append(budget.steps)
+    assert costs[0] == costs[1]
