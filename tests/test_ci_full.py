@@ -14,8 +14,11 @@ ROOT = Path(__file__).parents[1]
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the bash of macOS is too old")
 
 
-def run_without_tools(folder, files, *words):
-    """Run `.ci/full` on empty test files, with programs that only print their arguments."""
+def run_without_tools(folder, files, *words, failing="no call"):
+    """Run `.ci/full` on empty test files, with programs that only print their arguments.
+
+    They fail if their arguments contain `failing`.
+    """
     shutil.copytree(ROOT / ".ci", folder / ".ci")
     with (folder / ".ci/tools").open("a", encoding="utf-8") as tools:
         tools.write("require_tools() { :; }\n")
@@ -25,7 +28,8 @@ def run_without_tools(folder, files, *words):
     (folder / ".venv/bin").mkdir(parents=True)
     for name in ("python", "pip", "pytest"):
         program = folder / ".venv/bin" / name
-        program.write_text('#!/bin/sh\necho "disk=$KBROKER_TEST_DISK $*"\n', "utf-8")
+        script = f'echo "disk=$KBROKER_TEST_DISK $*"\ncase $* in *"{failing}"*) exit 1 ;; esac'
+        program.write_text(f"#!/bin/sh\n{script}\n", "utf-8")
         program.chmod(0o755)
     command = ["env", "-u", "KBROKER_TEST_DISK", "bash", folder / ".ci/full", *words]
     return subprocess.check_output(command, encoding="utf-8")
@@ -67,3 +71,13 @@ def test_a_path_runs_the_test_files_that_lie_directly_in_a_folder_of_parts(tmp_p
 
     runs = [file for call in calls for file in selected(call, files)]
     assert sorted(runs) == sorted(below([path], files))
+
+
+def test_a_failure_fails_the_run_although_all_later_calls_of_pytest_pass(tmp_path):
+    files = ["tests/compat/test_a.py", "tests/wire/test_a.py", "compat/clients/test_a.py"]
+    files += ["tests/kbroker/cli/test_a.py", "tests/interop/web/test_a.py"]
+
+    with pytest.raises(subprocess.CalledProcessError) as ended:
+        run_without_tools(tmp_path, files, "tests/compat", "tests/wire", failing="--ignore=")
+
+    assert re.search(r"tests/compat .* failed\ntests/wire .* passed\n", ended.value.output)
