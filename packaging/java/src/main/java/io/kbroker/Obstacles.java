@@ -31,7 +31,7 @@ final class Obstacles {
             var loader = GLIBC_LOADER.matcher(head(program.toRealPath().resolveSibling(INTERPRETER)));
             if (loader.lookingAt() && !Files.exists(Path.of(loader.group(1)))) {
                 return Optional.of("It needs glibc, but this system has no " + loader.group(1) + ", as on Alpine. "
-                        + "Use an image with glibc, such as eclipse-temurin:21. Or install kbroker with pip, as its "
+                        + "Use an image with glibc, such as eclipse-temurin:25. Or install kbroker with pip, as its "
                         + "docs/platforms.md describes, and set " + Program.VARIABLE + " to its path.");
             }
             return Optional.empty();
