@@ -131,6 +131,7 @@ def write_launcher(folder: Path) -> None:
         maker.make("kbroker = kbroker.cli:main")
     else:
         # Debian's sh drops variables such as KAFKA_SCRAM-SHA-512. With -p, Bash reads no BASH_ENV.
+        # But it then replaces an exported SHELLOPTS with its own options.
         shell = "/bin/bash -p" if Path("/bin/bash").exists() else "/bin/sh"
         (folder / "kbroker").write_text(LAUNCHER.format(shell=shell), "utf-8")
         for program in (folder / "kbroker", folder / "_internal" / INTERPRETER):
