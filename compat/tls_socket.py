@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from cryptography.hazmat.primitives import serialization
 
 from kbroker.security.authentication.tls.session import TlsSocket
+from kbroker.system.trust import trust_the_system
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -39,7 +40,7 @@ def stock_context(pem: Mapping[str, str], *, check_hostname: bool) -> ssl.SSLCon
         suites = [each["name"] for each in context.get_ciphers() if each["protocol"] != "TLSv1.3"]
         context.set_ciphers(":".join([*suites, "@SECLEVEL=0"]))
     else:
-        context.set_default_verify_paths()
+        trust_the_system(context)
     if "ssl.key.pem" in pem:
         # `ssl` loads a key only from a file. Its password never leaves memory.
         password = secrets.token_hex(32).encode()

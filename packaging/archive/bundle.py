@@ -42,7 +42,16 @@ UNUSED_FILES = (
 # pytest collects the suite's tests from their source, and the examples are copied for the user.
 WITH_SOURCE = (PACKAGES / "kbroker/compat", PACKAGES / "kbroker/drills/example")
 # It sets no variable, since the command of `kbroker run` would inherit that.
-LAUNCHER = """#!{shell}
+# Debian's sh drops variables such as KAFKA_SCRAM-SHA-512. With -p, Bash reads no BASH_ENV. But it
+# then replaces exported options with its own, so it takes those of its caller back where it can.
+BASH = r"""#!/bin/bash -p
+restore() {
+  [[ $(declare -p "$1") != "declare -rx"* ]] ||
+    shopt "$2" $(command -p sed -zn "s/^$1=//p" /proc/$$/environ | command -p tr ':\0' '  ')
+}
+if [[ -r /proc/$$/environ ]]; then set +p; restore BASHOPTS -qs; restore SHELLOPTS -qso; fi
+"""
+LAUNCHER = """\
 exec "$(command -p dirname -- "$(command -p readlink -f -- "$0")")/_internal/python" -m kbroker "$@"
 """
 
@@ -130,10 +139,8 @@ def write_launcher(folder: Path) -> None:
         maker.executable, maker.variants = r"<launcher_dir>\_internal\python.exe", {""}
         maker.make("kbroker = kbroker.cli:main")
     else:
-        # Debian's sh drops variables such as KAFKA_SCRAM-SHA-512. With -p, Bash reads no BASH_ENV.
-        # But it then replaces an exported SHELLOPTS with its own options.
-        shell = "/bin/bash -p" if Path("/bin/bash").exists() else "/bin/sh"
-        (folder / "kbroker").write_text(LAUNCHER.format(shell=shell), "utf-8")
+        shell = BASH if Path("/bin/bash").exists() else "#!/bin/sh\n"
+        (folder / "kbroker").write_text(shell + LAUNCHER, "utf-8")
         for program in (folder / "kbroker", folder / "_internal" / INTERPRETER):
             program.chmod(0o755)
 

@@ -9,6 +9,7 @@ be used.
 """
 
 import json
+import ssl
 import time
 import weakref
 from contextlib import ExitStack, suppress
@@ -26,6 +27,7 @@ from kbroker.client.record_json.notes import Notes
 from kbroker.client.records.schema_ids import GUID_BYTES, ID_BYTES, is_framed, schema_id_in
 from kbroker.common.inputs import UserError
 from kbroker.local.secure.registry import LOGIN_VARIABLE
+from kbroker.system.trust import trust_the_system
 
 from .budget import TooCostly
 from .cache import SizedCache
@@ -292,8 +294,9 @@ class Decoder:
         try:
             connection, used_s = self._idle.pop()
         except IndexError:
-            connect = HTTPSConnection if self._url.scheme == "https" else HTTPConnection
-            return connect(*self._address, timeout=TIMEOUT_S)
+            if self._url.scheme == "https":
+                return https_connection(*self._address)
+            return HTTPConnection(*self._address, timeout=TIMEOUT_S)
         if time.monotonic() - used_s >= idle_max_s:
             connection.close()
         return connection
@@ -344,3 +347,8 @@ def _decoded(
         reason = (error.reason if isinstance(error, TooCostly) else str(error)).rstrip(".")
         raise ValueError(f"Cannot decode with schema {schema_id}: {reason:.300}.") from error
     return Decoded(text, schema_id, variant, source, payload)
+
+
+def https_connection(host: str, port: int | None) -> HTTPSConnection:
+    context = trust_the_system(ssl.create_default_context())
+    return HTTPSConnection(host, port, timeout=TIMEOUT_S, context=context)

@@ -92,6 +92,16 @@ def test_the_archive_imports_nothing_of_the_user(user):
         assert "broker" in host.ask("start")
 
 
+def test_a_command_under_the_archive_inherits_the_exported_options_of_bash(user):
+    variables = {"SHELLOPTS": "errexit:nounset", "BASHOPTS": "nullglob"}
+    script = "echo $SHELLOPTS nothing*; false; echo went on"
+
+    done = user.run("kbroker", "run", "--", "/bin/bash", "-c", script, env=variables)
+
+    assert done.returncode == 1
+    assert "braceexpand:errexit:hashall:interactive-comments:nounset\n" in done.stdout
+
+
 def test_the_archives_interpreter_turns_on_its_jit_as_the_original_does(user, archive):
     command = ("-c", "import sys; print(sys._jit.is_enabled())")
     variables = {"PYTHON_JIT": "1"}
