@@ -3,7 +3,6 @@
 import ssl
 
 import pytest
-from cryptography.hazmat.primitives.serialization import Encoding
 
 from kbroker.compat.tls_socket import stock_context
 from kbroker.services.registry.decoding import https_connection
@@ -18,7 +17,7 @@ CONTEXTS = {
 
 @pytest.fixture
 def foreign_python(tmp_path, monkeypatch):
-    (system := tmp_path / "system.pem").write_bytes(CA.certificate.public_bytes(Encoding.PEM))
+    (system := tmp_path / "system.pem").write_text(CA.certificate, "ascii")
     monkeypatch.setattr(trust, "SYSTEM_FILES", [str(tmp_path / "missing.pem"), str(system)])
     paths = ssl.get_default_verify_paths()._replace(cafile=None, capath=None)
     monkeypatch.setattr(ssl, "get_default_verify_paths", lambda: paths)
@@ -26,7 +25,7 @@ def foreign_python(tmp_path, monkeypatch):
 
 
 def is_trusted(context):
-    return CA.certificate.public_bytes(Encoding.DER) in context.get_ca_certs(binary_form=True)
+    return ssl.PEM_cert_to_DER_cert(CA.certificate) in context.get_ca_certs(binary_form=True)
 
 
 @pytest.mark.parametrize("user", CONTEXTS)
