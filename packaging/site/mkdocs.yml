@@ -106,7 +106,6 @@ nav:
       - APIs: apis.md
       - Drills: drill-reference.md
       - Faults in drills: drill-faults.md
-      - Reports of failed tests: test-reports.md
       - Differences: differences.md
       - Kafka releases: releases.md
       - Groups: groups.md
@@ -126,6 +125,7 @@ nav:
       - The checker, chaos and drills: internals/checker.md
       - Details of compatibility: internals/fidelity.md
       - Syncs and recovery: internals/recovery.md
+      - Details of reports and the console: internals/reports.md
       - The host process: internals/host.md
       - Packaging: internals/packaging.md
       - Running the benchmarks: repository/tests/bench/README.md
