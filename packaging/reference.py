@@ -136,8 +136,7 @@ def documents() -> Iterator[tuple[Path, str]]:
 
     pages = {
         "apis.md": {"api table": api_table()},
-        "chaos.md": {"hits": chaos_table()},
-        "internals/checker.md": {"clients": client_table()},
+        "internals/checker.md": {"clients": client_table(), "hits": chaos_table()},
         "cli.md": {
             "overview": command_reference.overview(),
             "commands": command_reference.commands(),
