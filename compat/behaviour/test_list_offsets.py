@@ -1,5 +1,6 @@
 """ListOffsets: timestamps inside compressed batches, special values, epochs, isolation."""
 
+import time
 from typing import TYPE_CHECKING
 
 import pytest
@@ -10,10 +11,13 @@ from kbroker.compat.behaviour.topic_requests import (
     LATEST,
     assert_error,
     assert_none,
+    fetch,
+    fetch_request,
     list_offset,
     make_topic,
     now_ms,
     produce,
+    records_of,
 )
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
@@ -78,6 +82,21 @@ def test_a_lookup_among_unordered_timestamps_finds_the_first_at_or_after_the_tar
     assert found(raw, topic, start + 21) == (0, -1, -1, -1)
     if serves(raw, ListOffsetsRequest, 7):
         assert found(raw, topic, MAX_TIMESTAMP) == (0, start + 20, 7, 0)
+
+
+def test_a_lookup_of_a_fetched_timestamp_finds_the_first_record_that_has_reached_it(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
+    """This also holds for a broker that replaces the timestamps with its own."""
+    topic = unique("times")
+    topic_id = make_topic(raw, topic)
+    for _ in range(3):
+        assert_none(produce(raw, topic, batch(b"v", key=b"k", timestamps=[now_ms()])).error_code)
+        time.sleep(0.02)
+    stamps = [records_of(fetch(raw, fetch_request(topic_id, at)))[0].timestamp for at in range(3)]
+    for stamp in stamps:
+        first = next(offset for offset, each in enumerate(stamps) if each >= stamp)
+        assert list_offset(raw, topic, stamp).offset == first
 
 
 def test_a_timestamp_lookup_finds_no_offset_below_the_log_start(raw: RawClient, topic: str) -> None:

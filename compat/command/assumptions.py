@@ -73,10 +73,10 @@ class Doubts:
         self._novelties = plan.target and Novelties(find_release(plan.release), plan.target)
         if plan.target is None:
             return
-        touched = changed_settings(plan.target, recording)
+        touched = changed_settings(plan.target, recording).keys() | plan.target.overridden
         self._doubts = list(_of_the_cluster(plan, plan.target, recording))
         release = find_release(plan.release)
-        self._touched = set(touched) | {
+        self._touched = touched | {
             name
             for keys in (topic_keys(release), group_keys(release))
             for name, key in keys.items()

@@ -75,8 +75,12 @@ def _outcome_of_failure(difference: Difference) -> tuple[object, ...]:
     """Return where a test or preparation failed, and the value or the error that it got."""
     errors = sorted(errors_met(difference))
     values: object = difference.wrong_values or [one.actual for one in difference.fields]
-    if not (values or errors):
-        values = NUMBERED.sub("*", difference.failure.splitlines()[0])
+    text = difference.failure.splitlines()[0]
+    if difference.is_preparation and difference.raised == "AssertionError":
+        # Tests share a preparation, and only the one that runs it first sees the compared values.
+        values = [] if errors else text
+    elif not (values or errors):
+        values = NUMBERED.sub("*", text)
     return difference.place, difference.function, _timeless(values), *errors
 
 

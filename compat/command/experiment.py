@@ -35,6 +35,7 @@ from .settings import (
 )
 from .starting import StartedBroker
 from .supervising import child_environment
+from .target import CLUSTER_SOURCE, DYNAMIC_SOURCE
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
@@ -47,7 +48,6 @@ if TYPE_CHECKING:
 NODES_MAX = 3
 NAMES_CHARACTERS_MAX = 10_000  # of a note
 NOT_TAKEN = "kbroker cannot take these {}, so they excuse nothing"
-DYNAMIC_SOURCE, CLUSTER_SOURCE = 2, 3  # of a config that was set for one running broker, or for all
 # A local cluster would otherwise choose higher values than Kafka's defaults.
 OF_A_CLUSTER = {"default.replication.factor": "1", "min.insync.replicas": "1"}
 # Other variables, such as KAFKA_LISTENERS, could configure the local broker.
@@ -145,7 +145,8 @@ class _Trial(Rounds):
             if (theirs := self.original.served.get(key))
         }
         served = {key: versions for key, versions in served.items() if versions}
-        return replace(target, served=served, settings=self.original.settings)
+        settings, overridden = self.original.settings, self.original.overridden
+        return replace(target, served=served, settings=settings, overridden=overridden)
 
     @property
     def _node_ids(self) -> list[int]:

@@ -20,6 +20,8 @@ from kbroker.wire.messages.metadata import MetadataRequest
 if TYPE_CHECKING:
     from kbroker.compat.differential.scenario_runner import Served
 
+DYNAMIC_SOURCE, CLUSTER_SOURCE = 2, 3  # of a config that was set for one running broker, or for all
+STATIC_SOURCE = 4  # of a config in the broker's file
 DEFAULT_SOURCE = 5  # of a config that nobody has set
 FIRST_WITH_FEATURES = 3  # version of ApiVersions
 FIRST_VERIFIED = 4  # version of TxnOffsetCommit: a broker that has it implements KIP-890
@@ -49,6 +51,7 @@ class Target:
     features: dict[str, int] = field(default_factory=dict)  # the level of each one that it supports
     # The value and source of each config, if the broker tells them.
     settings: dict[str, tuple[str | None, int]] = field(default_factory=dict)
+    overridden: frozenset[str] = frozenset()  # the static configs that have a dynamic value too
     refuses_us: bool = False  # whether an authorizer withholds the configs
     foreign_names: frozenset[str] = frozenset()  # of topics and groups
     foreign_topic_ids: frozenset[bytes] = frozenset()
@@ -135,3 +138,12 @@ def _ask_for_settings(asker: Asker, target: Target) -> None:
         target.refuses_us = any(one.error_code in NO_RIGHTS for one in results)
         configs = [config for one in results for config in one.configs]
         target.settings = {one.name: (one.value, one.config_source) for one in configs}
+        # Only then, since a young broker might not survive a request for synonyms.
+        if any(one.config_source in (DYNAMIC_SOURCE, CLUSTER_SOURCE) for one in configs):
+            request = DescribeConfigsRequest(resources=[resource], include_synonyms=True)
+            target.overridden = frozenset(
+                one.name
+                for result in asker.listing(request).results
+                for one in result.configs
+                if STATIC_SOURCE in {each.source for each in one.synonyms} - {one.config_source}
+            )

@@ -15,6 +15,8 @@ class Ordinary:
     settings: dict
     levels: dict = field(default_factory=dict)
     turned_off: tuple = ()  # the areas in which no planted bug can show
+    # The titles of planted bugs that only tests can show, since the settings excuse the scenarios.
+    titles: dict = field(default_factory=dict)
 
     def set_levels(self, broker):
         with Connector(None).connect(broker.host, broker.port) as raw:
@@ -31,8 +33,19 @@ class Ordinary:
 RECORDS = "produce,fetch,transactions,share-groups,configs,clients"
 ORDINARY = {
     "gzip": Ordinary(RECORDS, {"compression.type": "gzip"}),
-    "append time": Ordinary(RECORDS, {"log.message.timestamp.type": "LogAppendTime"}),
-    "compaction": Ordinary(f"{RECORDS},topics", {"log.cleanup.policy": "compact"}),
+    "append time": Ordinary(
+        RECORDS,
+        {"log.message.timestamp.type": "LogAppendTime"},
+        titles={"a_search_by_time_ends_too_early": "a lookup of a fetched timestamp"},
+    ),
+    "compaction": Ordinary(
+        f"{RECORDS},topics",
+        {"log.cleanup.policy": "compact"},
+        titles={
+            "the_cleanup_policy_is_not_described": "aiokafka describes topic configs",
+            "a_fetch_inside_a_batch_skips_it": "at a compacted offset|offset inside a batch",
+        },
+    ),
     "large records": Ordinary(
         "produce,offsets,configs",
         {"message.max.bytes": "10485760", "offset.metadata.max.bytes": "65536"},

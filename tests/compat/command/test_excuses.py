@@ -21,6 +21,10 @@ def raising(text, **more):
     return replace(check, differences=[replace(check.differences[0], failure=text)])
 
 
+def unprepared(text, **more):
+    return raising(text, is_preparation=True, raised="AssertionError", **more)
+
+
 def step(**values):
     return differing(KAFKA, KAFKA | values)
 
@@ -34,6 +38,7 @@ def step(**values):
         (failed(wrong_values=("1799547600123",)), failed(wrong_values=("1799547609876",))),
         (failed(wrong_values=("t-3f9a01r-1cn0",)), failed(wrong_values=("t-3f9a01r-2dn7",))),
         (failed(is_preparation=True), failed(is_preparation=True)),
+        (unprepared("assert 2 == 1", wrong_values=("2",)), unprepared("assert 2 == 1")),
         (step(errors=[{"error_message": "a"}]), step(errors=[{"error_message": "b"}])),
         (raising("Refused: a", codes=REFUSED), raising("Refused: b", codes=REFUSED)),
         (raising("Failed for PID{Id:261}"), raising("Failed for PID{Id:4}")),
@@ -58,6 +63,7 @@ def test_a_difference_that_kbroker_shows_too_is_excused(check, on_kbroker):
         (failed(), failed("AssertionError at assert c == d")),
         (failed(codes=("NONE", "CORRUPT_MESSAGE")), failed(codes=("NONE", "INVALID_RECORD"))),
         (step(error_message="a"), step(error_message=None)),
+        (unprepared("assert 2 == 1"), unprepared("assert 3 == 1")),
         (raising("Timed out"), raising("Disconnected")),
         (failed(BROKER_FAILS), failed(BROKER_FAILS)),
     ],

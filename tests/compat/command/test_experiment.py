@@ -62,6 +62,13 @@ def test_what_settings_cause_is_excused_and_the_local_kbroker_leaves_nothing_beh
     assert not (tmp_path / "the users").exists()
 
 
+def test_a_static_setting_behind_an_equal_dynamic_one_is_not_blamed(new_broker, tmp_path):
+    broker = new_broker({"min.insync.replicas": "1"})
+    ended = compat(tmp_path, broker.bootstrap, *checks("configs.described"))
+    assert [one["title"] for one in ended.report["findings"] if "synonyms" in one["title"]] == []
+    assert ended.outcomes()["configs.described/DescribeConfigs/v1"] == ("equal", "")
+
+
 def test_no_kbroker_is_started_if_no_check_differs(new_broker, tmp_path):
     ended = compat(tmp_path, new_broker(GZIP).bootstrap, *checks(FOR_ALL))
     assert (ended.status, ended.report["notes"]) == (0, [])
@@ -116,7 +123,7 @@ def test_a_feature_that_is_off_excuses_what_it_causes(tmp_path, request):
 @pytest.mark.full
 def test_a_test_that_restarts_the_broker_is_repeated_with_a_restart(tmp_path):
     command = f"{shlex.quote(sys.executable)} -m kbroker serve --listen {{host}}:{{port}}"
-    command += " --data {data} --set log.message.timestamp.type=LogAppendTime"
+    command += " --data {data} --set transaction.max.timeout.ms=60000"
     ended = compat(tmp_path, "", "--start", command, "--area=restarts")
     assert (ended.status, ended.different) == (0, []), ended.out
     assert ("not judged", EXCUSED) in ended.outcomes().values()

@@ -73,5 +73,6 @@ def test_ordinary_settings_hide_no_bug_of_their_areas(new_broker, tmp_path, name
     said = [
         f"{one['title']}. {one['why']}" for one in ended.report["findings"] if not one["accepted"]
     ]
-    hidden = [one for one in bugs if not any(re.search(bugs[one].title, text) for text in said)]
+    titles = {name: one.title for name, one in bugs.items()} | ordinary.titles
+    hidden = [one for one in bugs if not any(re.search(titles[one], text) for text in said)]
     assert hidden == [], ended.out
