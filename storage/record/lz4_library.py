@@ -3,6 +3,7 @@
 The package lz4 has no wheels for Python 3.15. Both accept and refuse the same blocks.
 """
 
+from contextlib import suppress
 from functools import cache, partial
 from typing import Protocol
 
@@ -15,6 +16,7 @@ _END_MARK = bytes(4)
 _BLOCK_BYTES = 1 << 16
 _FASTEST_LEVEL = -65536  # liblz4 then hardly looks for matches, and only copies
 _RATIO_MAX = 255  # each further byte of a match's length adds at most this much content
+_USUAL_RATIO_MAX = 16
 _MARGIN_BYTES = 1024  # liblz4 has stricter rules near the end of its output buffer
 _CORRUPT = "lz4: a block is corrupt, or larger than its frame allows"
 
@@ -95,8 +97,14 @@ class _Cramjam:
         return b"".join([*parts, _END_MARK])
 
     def decompress_block(self, block: memoryview, bytes_max: int) -> bytes:
-        # cramjam clears its whole buffer first, so a tiny block must not get one of 4 MiB.
-        buffer_bytes = min(bytes_max, len(block) * _RATIO_MAX + _MARGIN_BYTES)
+        # cramjam clears its whole buffer first, so few blocks may get one of 4 MiB.
+        usual = len(block) * _USUAL_RATIO_MAX + _MARGIN_BYTES
+        if usual < bytes_max:
+            with suppress(CompressionError):
+                return self._decompress(block, usual)
+        return self._decompress(block, min(bytes_max, len(block) * _RATIO_MAX + _MARGIN_BYTES))
+
+    def _decompress(self, block: memoryview, buffer_bytes: int) -> bytes:
         try:
             # The limit goes in as a size prefix. With `output_len`, cramjam pads the content, and
             # `decompress_block_into` accepts some corrupt blocks by skipping their first bytes.
