@@ -66,8 +66,8 @@ def test_retention_rebuilds_the_snapshot_that_alone_will_know_a_producer(loss, c
     send(log)
     if loss == "full disk":
         disk.fail_next("append", errno.ENOSPC, file_names.SNAPSHOT)
-        with pytest.raises(DiskFull):
-            log.roll(NOW_MS)
+        assert log.roll(NOW_MS)
+        assert not log.producers.snapshots.offsets
     else:
         log.roll(NOW_MS)
     flush(log)
