@@ -92,7 +92,7 @@ def test_a_lookup_of_a_fetched_timestamp_finds_the_first_record_that_has_reached
     topic_id = make_topic(raw, topic)
     for _ in range(3):
         assert_none(produce(raw, topic, batch(b"v", key=b"k", timestamps=[now_ms()])).error_code)
-        time.sleep(0.02)
+        time.sleep(0.02)  # so that the records get different timestamps from either clock
     stamps = [records_of(fetch(raw, fetch_request(topic_id, at)))[0].timestamp for at in range(3)]
     for stamp in stamps:
         first = next(offset for offset, each in enumerate(stamps) if each >= stamp)

@@ -97,7 +97,8 @@ class _Cramjam:
         return b"".join([*parts, _END_MARK])
 
     def decompress_block(self, block: memoryview, bytes_max: int) -> bytes:
-        # cramjam clears its whole buffer first, so few blocks may get one of 4 MiB.
+        # cramjam clears its whole buffer first, so a small one is tried before one of up to 4 MiB.
+        # The second call tells a block that did not fit from a corrupt one.
         usual = len(block) * _USUAL_RATIO_MAX + _MARGIN_BYTES
         if usual < bytes_max:
             with suppress(CompressionError):

@@ -18,7 +18,7 @@ from kbroker.services.registry.budget import spend
 from kbroker.services.registry.formats.misfit import Misfit, UnknownField, shown
 
 from . import doubts
-from .doubts import DOUBT, perhaps, unchecked
+from .doubts import DOUBT, certain, perhaps, unchecked
 from .model import value_key
 from .multiples import is_multiple
 from .subschema import Document, Subschema
@@ -78,7 +78,7 @@ class Validator:
     def check(self, value: object) -> None:
         """Raise Misfit if the value is invalid, or ValueError if the schema cannot be applied."""
         try:
-            errors = [each for each in self._root.errors(value) if each is not DOUBT]
+            errors = list(certain(self._root.errors(value)))
             error = best_match(errors, partial(_relevance, self._root)) if errors else None
         except (*_MALFORMED, ArithmeticError) as failure:
             raise ValueError(f"the schema cannot be applied to it: {failure!r}") from failure
