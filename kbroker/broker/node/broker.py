@@ -358,6 +358,7 @@ class Broker:
         await state.start(parts.replicas.withdrawals.run)
         await state.start(parts.replicas.isr_changes.run)
         await state.start(parts.replicas.fetchers.run)
+        await registration.wait_until_unfenced_in(controller.image)
         wanted = cleanup_configs((*self._settings.topics, *self._settings.later_topics))
         await check_stored_topics(wanted, controller.image, self._config, parts.member.channel)
         await self._create_topics(parts, state)

@@ -166,6 +166,16 @@ class Registration:
                 pause_s = REGISTRATION_RETRY_S
             await trio.sleep(pause_s)
 
+    async def wait_until_unfenced_in(self, image: MetadataImage) -> None:
+        """Wait until this node's own metadata list it, so that it can name itself to clients.
+
+        The controller's response can arrive first. Before KIP-1166, a follower learns that a record
+        is committed only when its next fetch has timed out.
+        """
+        # Like the registration, this lasts for as long as the quorum is away.
+        while not self.is_in(image) or image.brokers[self._node_id].fenced:  # noqa: ASYNC110
+            await trio.sleep(CATCH_UP_POLL_S)
+
     def _is_missing_from(self, image: MetadataImage) -> bool:
         """Return True if the image lacks the registration at the offset that its epoch names.
 

@@ -135,9 +135,12 @@ async def fenced_brokers(cluster: Cluster) -> list[int]:
 
 async def check_serves(cluster: Cluster, broker_id: int) -> None:
     """Raise ClientError if the broker is unknown or fenced."""
+    if broker_id in cluster.node_ids:
+        return
+    if broker_id in await fenced_brokers(cluster):
+        raise ClientError(f"Broker {broker_id} does not serve now: it is fenced.")
+    await cluster.refresh([])  # it may have been unfenced since the last refresh
     if broker_id not in cluster.node_ids:
-        if broker_id in await fenced_brokers(cluster):
-            raise ClientError(f"Broker {broker_id} does not serve now: it is fenced.")
         raise ClientError(f"There is no broker {broker_id}.")
 
 

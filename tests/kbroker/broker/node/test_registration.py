@@ -13,6 +13,8 @@ from kbroker.broker.node.addresses import listeners
 from kbroker.broker.node.directory_status import DirectoryStatus
 from kbroker.broker.node.registration import Registration, registration_request
 from kbroker.broker.node.session import Session
+from kbroker.client.admin.cluster_state import check_serves
+from kbroker.client.errors import ClientError
 from kbroker.common.clock import SystemClock
 from kbroker.config import BrokerConfig
 from kbroker.config.parsers.topic_spec import TopicSpec
@@ -35,6 +37,7 @@ from tests.sim.simulator.cluster import simulate
 from tests.sim.simulator.disk import SimDisk
 
 from .replicated import create_on, produce
+from .several import settings as combined
 from .several import start
 
 if TYPE_CHECKING:
@@ -127,6 +130,42 @@ def test_opening_the_logs_does_not_count_against_the_registration_timeout(monkey
         assert not (await produce(cluster, 1, b"a")).error_code
 
     simulate(story, nodes=2, settings=settings)
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("release", ["3.9", "4.4"])
+def test_a_node_that_has_just_become_ready_lists_itself_among_the_brokers(release, seed):
+    """A follower of 3.9 can learn half a second late that its unfencing is committed."""
+
+    async def check(cluster, node_id):
+        await cluster.ready(node_id)
+        async with cluster.client(node_id) as client:
+            assert node_id in client.node_ids
+
+    async def story(cluster):
+        async with trio.open_nursery() as nursery:
+            for node in cluster.nodes:
+                nursery.start_soon(check, cluster, node.id)
+
+    def settings(node_id):
+        return combined(node_id) | {"kbroker.release": release}
+
+    simulate(story, nodes=3, seed=seed, settings=settings)
+
+
+def test_a_broker_that_joins_after_the_client_has_connected_is_not_called_unknown():
+    async def story(cluster):
+        await cluster.ready(1, 2)
+        await trio.sleep(1)
+        async with cluster.client(1) as client:
+            await start(cluster, 3)
+            await trio.sleep(1)
+            assert client.node_ids == [1, 2]
+            await check_serves(client, 3)
+            with pytest.raises(ClientError, match="There is no broker 4"):
+                await check_serves(client, 4)
+
+    simulate(story, nodes=3, settings=combined, started=[1, 2])
 
 
 class _Prompt:
