@@ -7,7 +7,7 @@ import (
 )
 
 // Version is the version of this library, and the oldest kbroker that it works with.
-const Version = "0.25.0"
+const Version = "0.26.0"
 
 const protocol = 1
 

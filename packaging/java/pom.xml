@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.kbroker</groupId>
   <artifactId>kbroker-test</artifactId>
-  <version>0.25.0</version>
+  <version>0.26.0</version>
   <name>kbroker for Java tests</name>
   <description>A fresh Kafka broker for each JUnit or Spring test, with faults and a clock.</description>
 

@@ -11,8 +11,8 @@ val system = if (System.getProperty("os.name") == "Mac OS X") "macos" else "linu
 val cpu = System.getProperty("os.arch").replace("amd64", "x86_64")
 
 dependencies {
-    testImplementation("io.kbroker:kbroker-test:0.25.0")
-    testRuntimeOnly("io.kbroker:kbroker-$system-$cpu:0.25.0")
+    testImplementation("io.kbroker:kbroker-test:0.26.0")
+    testRuntimeOnly("io.kbroker:kbroker-$system-$cpu:0.26.0")
 }
 
 tasks.test {

@@ -28,13 +28,13 @@
     <dependency>
       <groupId>io.kbroker</groupId>
       <artifactId>kbroker-test</artifactId>
-      <version>0.25.0</version>
+      <version>0.26.0</version>
       <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>io.kbroker</groupId>
       <artifactId>kbroker-program</artifactId>
-      <version>0.25.0</version>
+      <version>0.26.0</version>
       <type>pom</type>
       <scope>test</scope>
     </dependency>

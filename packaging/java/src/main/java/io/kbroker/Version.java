@@ -6,7 +6,7 @@ import java.util.regex.Pattern;
 /** The version of this library, which is that of the oldest program that it can use. */
 final class Version {
     // Generated from here by packaging/generator.
-    static final String LIBRARY = "0.25.0";
+    static final String LIBRARY = "0.26.0";
     // Generated up to here.
 
     private static final Pattern NUMBERS = Pattern.compile("\\d{1,9}(\\.\\d{1,9})*");
