@@ -39,6 +39,7 @@ def step(**values):
         (failed(wrong_values=("t-3f9a01r-1cn0",)), failed(wrong_values=("t-3f9a01r-2dn7",))),
         (failed(is_preparation=True), failed(is_preparation=True)),
         (unprepared("assert 2 == 1", wrong_values=("2",)), unprepared("assert 2 == 1")),
+        (unprepared("Refused: a", codes=REFUSED), unprepared("Refused: b", codes=REFUSED)),
         (step(errors=[{"error_message": "a"}]), step(errors=[{"error_message": "b"}])),
         (raising("Refused: a", codes=REFUSED), raising("Refused: b", codes=REFUSED)),
         (raising("Failed for PID{Id:261}"), raising("Failed for PID{Id:4}")),

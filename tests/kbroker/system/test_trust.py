@@ -39,3 +39,10 @@ def test_a_named_file_that_is_missing_is_not_replaced_by_the_systems(
 ):
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "missing.pem"))
     assert not is_trusted(CONTEXTS[user]())
+
+
+@pytest.mark.parametrize("own", ["cafile", "capath"])
+def test_a_python_with_cas_of_its_own_gets_no_others(foreign_python, monkeypatch, tmp_path, own):
+    paths = ssl.get_default_verify_paths()._replace(**{own: str(tmp_path)})
+    monkeypatch.setattr(ssl, "get_default_verify_paths", lambda: paths)
+    assert not is_trusted(trust.trust_the_system(ssl.create_default_context()))

@@ -135,6 +135,16 @@ def test_liblz4_reads_the_frames_that_are_written(content: bytes) -> None:
         assert bytes(cramjam.lz4.decompress(frame)) == decompress(Codec.LZ4, frame)
 
 
+def test_an_lz4_block_with_more_content_than_its_frame_allows_is_refused() -> None:
+    """The block compresses so little that a buffer for a usual ratio would hold its content."""
+    content = TEXT[: (1 << 16) + 1]
+    block = bytes(cramjam.lz4.compress_block(content, store_size=False))
+    blocks = len(block).to_bytes(4, "little") + block + bytes(4)
+    assert decompress(Codec.LZ4, lz4_with_header(0x60, 0x50, blocks)) == content  # up to 256 KiB
+    with pytest.raises(CompressionError, match="larger than its frame allows"):
+        decompress(Codec.LZ4, lz4_with_header(0x60, 0x40, blocks))  # up to 64 KiB
+
+
 def test_both_lz4_libraries_give_the_same_result_for_damaged_blocks() -> None:
     pytest.importorskip("lz4.block")
     random = Random(1)

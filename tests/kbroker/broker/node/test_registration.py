@@ -37,8 +37,8 @@ from tests.sim.simulator.cluster import simulate
 from tests.sim.simulator.disk import SimDisk
 
 from .replicated import create_on, produce
+from .several import brokers_of, start
 from .several import settings as combined
-from .several import start
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -151,6 +151,42 @@ def test_a_node_that_has_just_become_ready_lists_itself_among_the_brokers(releas
         return combined(node_id) | {"kbroker.release": release}
 
     simulate(story, nodes=3, seed=seed, settings=settings)
+
+
+def test_a_broker_that_is_fenced_before_it_learns_of_its_unfencing_still_becomes_ready():
+    """It replays both records at once, so its heartbeats must run while it waits."""
+
+    def is_unfenced_on(node):
+        return 1 in node.image.brokers and not node.image.brokers[1].fenced
+
+    async def start_until_it_learns_late(broker, controller):
+        for _ in range(50):
+            broker.start()
+            while not is_unfenced_on(controller):  # noqa: ASYNC110
+                await trio.sleep(0.01)
+            await trio.sleep(0.02)  # for the response to the heartbeat
+            if not is_unfenced_on(broker):
+                return
+            broker.stop()
+            await broker.ended()
+        pytest.fail("the broker always learns of its unfencing at once")
+
+    async def story(cluster):
+        broker, controller = cluster.nodes
+        await cluster.ready(2)
+        await start_until_it_learns_late(broker, controller)
+        cluster.network.cut({1}, {2})
+        await trio.sleep(15)
+        assert not is_unfenced_on(controller)
+        cluster.network.heal()
+        await cluster.ready(1)
+        await trio.sleep(5)
+        assert is_unfenced_on(broker)
+
+    def settings(node_id):
+        return brokers_of(2)(node_id) | {"kbroker.release": "3.9"}
+
+    simulate(story, nodes=2, settings=settings, started=[2])
 
 
 def test_a_broker_that_joins_after_the_client_has_connected_is_not_called_unknown():
