@@ -170,11 +170,14 @@ class Registration:
         """Wait until this node's own metadata list it, so that it can name itself to clients.
 
         The controller's response can arrive first. Before KIP-1166, a follower learns that a record
-        is committed only when its next fetch has timed out.
+        is committed only when its next fetch has timed out. The wait lasts at most one session,
+        because a metadata log on a full disk may need retention, which starts afterwards.
         """
-        # Like the registration, this lasts for as long as the quorum is away.
-        while not self.is_in(image) or image.brokers[self._node_id].fenced:  # noqa: ASYNC110
-            await trio.sleep(CATCH_UP_POLL_S)
+        with trio.move_on_after(self._session_timeout_ms / 1000) as waiting:
+            while not self.is_in(image) or image.brokers[self._node_id].fenced:  # noqa: ASYNC110
+                await trio.sleep(CATCH_UP_POLL_S)
+        if waiting.cancelled_caught:
+            log.warning("this broker starts, although its own metadata still show it as fenced")
 
     def _is_missing_from(self, image: MetadataImage) -> bool:
         """Return True if the image lacks the registration at the offset that its epoch names.

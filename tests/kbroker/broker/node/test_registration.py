@@ -14,6 +14,7 @@ from kbroker.broker.node.directory_status import DirectoryStatus
 from kbroker.broker.node.registration import Registration, registration_request
 from kbroker.broker.node.session import Session
 from kbroker.client.admin.cluster_state import check_serves
+from kbroker.client.admin.topics import create_topic
 from kbroker.client.errors import ClientError
 from kbroker.common.clock import SystemClock
 from kbroker.config import BrokerConfig
@@ -33,10 +34,10 @@ from kbroker.wire.messages.broker_registration import (
 from tests.controller.parts import Cluster
 from tests.kbroker.broker.broker_requests import metadata, one
 from tests.sim.simulator.broker import Machine
-from tests.sim.simulator.cluster import simulate
+from tests.sim.simulator.cluster import DATA, simulate
 from tests.sim.simulator.disk import SimDisk
 
-from .replicated import create_on, produce
+from .replicated import TOPIC, create_on, produce
 from .several import brokers_of, start
 from .several import settings as combined
 
@@ -187,6 +188,40 @@ def test_a_broker_that_is_fenced_before_it_learns_of_its_unfencing_still_becomes
         return brokers_of(2)(node_id) | {"kbroker.release": "3.9"}
 
     simulate(story, nodes=2, settings=settings, started=[2])
+
+
+def test_a_broker_whose_disk_fills_just_before_its_unfencing_frees_space_and_serves(
+    monkeypatch, caplog
+):
+    """Its metadata cannot show the unfencing until retention has run."""
+    send_heartbeat = Registration._send_heartbeat
+
+    async def story(cluster):
+        broker = cluster.node(1)
+        await cluster.ready()
+        async with cluster.client(1) as client:
+            configs = {"retention.ms": "1000", "segment.bytes": "1048576"}
+            await create_topic(client, TOPIC, 1, 1, configs)
+        await trio.sleep(1)
+        for _ in range(4):
+            assert not (await produce(cluster, 1, bytes(600_000))).error_code
+        broker.stop()
+        await broker.ended()
+
+        async def fill_disk_first(self):
+            if self._is_prepared:
+                broker.disk.limit(DATA, broker.disk.used(DATA))
+                monkeypatch.undo()
+            return await send_heartbeat(self)
+
+        monkeypatch.setattr(Registration, "_send_heartbeat", fill_disk_first)
+        broker.start()
+        await trio.sleep(150)
+        assert broker.is_ready
+        assert not (await produce(cluster, 1, b"a")).error_code
+
+    simulate(story, nodes=2, settings=brokers_of(2))
+    assert "its own metadata still show it as fenced" in caplog.text
 
 
 def test_a_broker_that_joins_after_the_client_has_connected_is_not_called_unknown():
