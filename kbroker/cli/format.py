@@ -75,7 +75,7 @@ machine or several:
     kbroker format --config node$i.properties --cluster-id my-cluster --ignore-formatted
     kbroker serve --config node$i.properties &
   done
-  kbroker wait ready --bootstrap localhost:19092,localhost:29092,localhost:39092
+  kbroker wait ready --brokers 3 --bootstrap localhost:19092,localhost:29092,localhost:39092
 
 A node serves clients once a majority of the voters runs, so do not wait for the first before you
 start the second. --ignore-formatted lets the script run again on the same data.
