@@ -44,12 +44,13 @@ WITH_SOURCE = (PACKAGES / "kbroker/compat", PACKAGES / "kbroker/drills/example")
 # It sets no variable, since the command of `kbroker run` would inherit that.
 # Debian's sh drops variables such as KAFKA_SCRAM-SHA-512. With -p, Bash reads no BASH_ENV. But it
 # then replaces exported options with its own, so it takes those of its caller back where it can.
+# The last line is continued, since the option onecmd would end the script after it.
 BASH = r"""#!/bin/bash -p
 restore() {
   [[ $(declare -p "$1") != "declare -rx"* ]] ||
     shopt "$2" $(command -p sed -zn "s/^$1=//p" /proc/$$/environ | command -p tr ':\0' '  ')
 }
-if [[ -r /proc/$$/environ ]]; then set +p; restore BASHOPTS -qs; restore SHELLOPTS -qso; fi
+if [[ -r /proc/$$/environ ]]; then set +p; restore BASHOPTS -qs; restore SHELLOPTS -qso; fi; \
 """
 LAUNCHER = """\
 exec "$(command -p dirname -- "$(command -p readlink -f -- "$0")")/_internal/python" -m kbroker "$@"

@@ -80,14 +80,18 @@ def _wait(what: str, timeout_s: float, attempt: Callable[[float], object]) -> No
 
 
 def _get(url: str, timeout_s: float) -> None:
+    import ssl
     from http.client import HTTPException
     from urllib.error import HTTPError
     from urllib.request import urlopen
 
+    from kbroker.system.trust import trust_the_system
+
     if not url.startswith(("http://", "https://")):
         raise ValueError("it is not an HTTP URL")
+    context = trust_the_system(ssl.create_default_context())
     try:
-        urlopen(url, timeout=timeout_s).close()
+        urlopen(url, timeout=timeout_s, context=context).close()
     except HTTPError as error:
         error.close()
         raise

@@ -102,6 +102,11 @@ def test_a_command_under_the_archive_inherits_the_exported_options_of_bash(user)
     assert "braceexpand:errexit:hashall:interactive-comments:nounset\n" in done.stdout
 
 
+def test_the_archive_starts_although_bash_is_told_to_exit_after_one_command(user):
+    done = user.run("kbroker", "--version", env={"SHELLOPTS": "onecmd"})
+    assert done.stdout.startswith("kbroker ")
+
+
 def test_the_archives_interpreter_turns_on_its_jit_as_the_original_does(user, archive):
     command = ("-c", "import sys; print(sys._jit.is_enabled())")
     variables = {"PYTHON_JIT": "1"}

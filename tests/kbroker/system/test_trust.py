@@ -1,15 +1,32 @@
 """The system's CAs are found, also by a Python that was built on another machine."""
 
+import io
 import ssl
 
 import pytest
 
 from kbroker.compat.tls_socket import stock_context
+from kbroker.container.scripts import dub
 from kbroker.services.registry.decoding import https_connection
 from kbroker.system import trust
 from tests.kbroker.security.authentication.secured_broker import CA
 
+
+def context_of_dub():
+    contexts = []
+
+    def urlopen(_, timeout, context):
+        contexts.append(context)
+        return io.BytesIO()
+
+    with pytest.MonkeyPatch.context() as patches:
+        patches.setattr("urllib.request.urlopen", urlopen)
+        dub.run(["http-ready", "https://localhost", "1"])
+    return contexts[0]
+
+
 CONTEXTS = {
+    "dub": context_of_dub,
     "the registry": lambda: https_connection("localhost", 1)._context,
     "the suite": lambda: stock_context({}, check_hostname=True),
 }

@@ -116,7 +116,7 @@ def test_dub_checks_the_access_that_it_is_asked_for(monkeypatch, word, mode):
 def test_each_attempt_of_dub_gets_between_one_and_ten_seconds(monkeypatch):
     limits = []
 
-    def urlopen(_, timeout):
+    def urlopen(_, timeout, context):
         limits.append(timeout)
         raise BadStatusLine("not HTTP")
 
