@@ -204,7 +204,10 @@ class Replicas(Observer):
             is_deleted = image is not None and topic is None
             # A serving broker may act on a state that no look has seen. One that starts may not.
             is_removed = replica.partition is not None and replica.partition.removed
-            replica.is_discarded |= is_deleted or (is_removed and replica.node.is_ready)
+            # `note_state` misses a replica that is first seen after it was reassigned.
+            has_left = topic and replica.node.id not in topic.partitions[key[1]].replicas
+            may_remove = bool(replica.node.is_ready or has_left)
+            replica.is_discarded |= is_deleted or (is_removed and may_remove)
         history.check()
         for replica in history.replicas.values():
             node, partition = replica.node, replica.partition
