@@ -37,6 +37,12 @@ class HostedLogs:
         self.opened[key] = log
         self.found.pop(key, None)
 
+    def put_back(self, log: Log) -> None:
+        """Undo `add`, so that the log can be opened again."""
+        key = (log.topic, log.partition)
+        del self.opened[key]
+        self.found[key] = log.directory.path
+
     def has_open(self, log: Log) -> bool:
         """Return True if this object is its partition's open log."""
         return self.opened.get((log.topic, log.partition)) is log

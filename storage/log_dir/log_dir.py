@@ -7,7 +7,7 @@ marker last, when everything that it vouches for is synced.
 
 import logging
 import os
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -32,7 +32,7 @@ from kbroker.storage.log.owner import DEFAULT_OWNER
 from .offset_checkpoints import OffsetCheckpoints
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from random import Random
 
     from kbroker.storage.checkpoint.checkpoint_files import Partition
@@ -151,11 +151,10 @@ class LogDir:
         """Let each log be recovered when it is opened, again if it is open. None may be in use."""
         self.is_clean, self.closed_epoch = False, None
         self.closed_logs.by_path.clear()
-        while self.logs.opened:
-            key, log = self.logs.opened.popitem()
+        for log in list(self.logs.opened.values()):
             lifecycle.release_descriptors(log)
             self.checkpoints.queue.pop(log, None)
-            self.logs.found[key] = log.directory.path
+            self.logs.put_back(log)
 
     # Partitions.
 
@@ -227,8 +226,9 @@ class LogDir:
             if self._disk.is_dir(path):
                 self.logs.found[key] = path  # so that no other directory creates it
             raise
-        if self.add_log(log):
-            self.checkpoints.write_offsets()
+        with self.adding(log, self.logs) as is_checkpoint_due:
+            if is_checkpoint_due:
+                self.checkpoints.write_offsets()
         return log
 
     def plan_recovery(
@@ -237,7 +237,7 @@ class LogDir:
         """Return a call that opens a stored log which may need a recovery. Else use `open_log`.
 
         The call blocks, and may run in a thread while the other logs are in use. Pass its result
-        to `sync_recovered`, and then to `add_log`. It raises like `open_log`.
+        to `sync_recovered`, and then to `adding`. It raises like `open_log`.
         """
         path = self.logs.found.get(key)
         closed = None if path is None else self.closed_logs.by_path.get(path)
@@ -276,11 +276,26 @@ class LogDir:
         raise_worst(self._disk.run_together([partial(finish, log) for log in logs]))
         return failed
 
-    def add_log(self, log: Log) -> bool:
-        """Add a log that was just opened. Return True if the offsets must be checkpointed first."""
-        self.logs.add(log)
+    @contextmanager
+    def adding(self, log: Log, hosted: HostedLogs) -> Iterator[bool]:
+        """Add a log that was just opened. Yield True if the block must checkpoint the offsets.
+
+        That is so if the log ends before its recovery point, since a recovery would then trust
+        unsynced appends. After a DiskError, the log is closed, and can be opened again later.
+        """
+        key = (log.topic, log.partition)
+        recovery_point = self.checkpoints.recovery_point(key) or 0
+        hosted.add(log)
         self.checkpoints.queue[log] = None  # a checkpoint skips a log that is still being opened
-        return self._is_checkpoint_ahead(log)
+        try:
+            yield recovery_point > log.log_end_offset
+        except DiskError as error:
+            log.fail(error)
+            if hosted.has_open(log):  # else the whole directory has failed meanwhile
+                hosted.put_back(log)
+                # The file may still have it, so the next attempt must write again.
+                self.checkpoints.note_recovery_point(key, recovery_point)
+            raise
 
     def _check_not_merged(self, path: str) -> None:
         if self._may_have_merged:
@@ -363,9 +378,9 @@ class LogDir:
             if is_new:
                 self.deletions.add(path, now_ms, is_dir=True)  # partly created
             raise
-        self.futures.add(log)
-        if self._is_checkpoint_ahead(log):
-            self.checkpoints.write_offsets()
+        with self.adding(log, self.futures) as is_checkpoint_due:
+            if is_checkpoint_due:
+                self.checkpoints.write_offsets()
         return log
 
     def _open(
@@ -442,11 +457,6 @@ class LogDir:
             step_bytes=step_bytes,
             goes_on=goes_on,
         )
-
-    def _is_checkpoint_ahead(self, log: Log) -> bool:
-        """Return True if a recovery would trust unsynced appends, since the log ends too early."""
-        recovery_point = self.checkpoints.recovery_point((log.topic, log.partition))
-        return (recovery_point or 0) > log.log_end_offset
 
     def promote_future(self, topic: str, partition: int) -> Log:
         """Make the future log the partition's log. All others must already be set aside.

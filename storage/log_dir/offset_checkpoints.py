@@ -103,6 +103,10 @@ class OffsetCheckpoints:
         """Record a high watermark for the next write."""
         self._high_watermarks.set((topic, partition), high_watermark)
 
+    def note_recovery_point(self, key: Partition, offset: int) -> None:
+        """Record the recovery point of a log that is not open for the next write."""
+        self._recovery_points.set(key, offset)
+
     def note_offsets(self, most: int) -> int:
         """Record the offsets of up to `most` queued logs, and return their number.
 

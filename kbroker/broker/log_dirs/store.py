@@ -295,8 +295,10 @@ class LogStore(DefaultOwner):
             raise recovered
         directory, log = recovered
         log.owner = self
-        if self.directory_of(log) is not None and directory.add_log(log):
-            await self.write_offset_checkpoints(directory)
+        if self.directory_of(log) is not None:
+            with directory.adding(log, directory.logs) as is_checkpoint_due:
+                if is_checkpoint_due:
+                    await self.write_offset_checkpoints(directory)
         if self.directory_of(log) is None:
             log.fail(DiskError(directory.path, "the log directory has failed"))
             raise OfflineLogDir(f"log directory {directory.path} is offline")

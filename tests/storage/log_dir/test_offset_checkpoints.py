@@ -17,7 +17,7 @@ from kbroker.storage.checkpoint.checkpoint_files import (
 )
 from kbroker.storage.disk.interface import TEMPORARY_SUFFIX
 from kbroker.storage.disk.os_disk import OsDisk
-from kbroker.storage.errors import DiskError
+from kbroker.storage.errors import DiskError, DiskFull
 from kbroker.storage.log.flush import begin_flush, finish_flush, flush
 from kbroker.storage.log.retention import delete_old_segments
 from kbroker.storage.log.truncation import increment_log_start_offset, truncate_to
@@ -232,3 +232,24 @@ def test_a_log_start_offset_is_checkpointed_until_a_flush_has_synced_the_deletio
     finish_flush(log, plan)
     log_dir.checkpoints.write_offsets()
     assert read_offsets(disk, f"/data/{LOG_START_OFFSET_CHECKPOINT}") == {}
+
+
+@pytest.mark.parametrize("method", ["open_log", "open_future"])
+def test_a_shortened_log_does_not_open_until_its_lower_recovery_point_is_written(method):
+    disk = new_disk()
+
+    def open_in(log_dir):
+        return getattr(log_dir, method)("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID)
+
+    log_dir = start(disk)
+    fill(log := open_in(log_dir), 6)
+    log_dir.close()
+    disk.unlink(f"{log.directory.path}/{4:020}.log")
+    log_dir = start(disk)
+    for _ in range(2):
+        disk.fail_next("append", errno.ENOSPC, RECOVERY_POINT_CHECKPOINT)
+        with pytest.raises(DiskFull):
+            open_in(log_dir)
+        assert not log_dir.all_logs()
+    assert open_in(log_dir).log_end_offset == 4
+    assert read_offsets(disk, f"/data/{RECOVERY_POINT_CHECKPOINT}")["t", 0] <= 4

@@ -9,7 +9,10 @@ import trio.testing
 
 from kbroker.compat.kit import request_for
 from kbroker.config.parsers.topic_spec import TopicSpec
-from kbroker.storage.checkpoint.checkpoint_files import LOG_START_OFFSET_CHECKPOINT
+from kbroker.storage.checkpoint.checkpoint_files import (
+    LOG_START_OFFSET_CHECKPOINT,
+    RECOVERY_POINT_CHECKPOINT,
+)
 from kbroker.storage.errors import DiskError
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_records import DeleteRecordsPartition, DeleteRecordsResponse
@@ -273,3 +276,35 @@ async def test_a_move_whose_final_rename_fails_is_completed_at_the_next_start(
 
 async def is_refused(admin: Admin) -> bool:
     return await admin.produce("t", b"") is ErrorCode.KAFKA_STORAGE_ERROR
+
+
+@pytest.mark.parametrize("is_deleted", [False, True], ids=["kept", "deleted meanwhile"])
+async def test_a_log_that_has_lost_its_end_waits_for_space_to_checkpoint_that(
+    autojump_clock, monkeypatch, is_deleted
+):
+    machine = TwoDirs()
+    value = bytes(3000)
+    async with machine.two(TopicSpec("t", 1, {"internal.segment.bytes": "4000"})) as admin:
+        for _ in range(3):
+            assert await admin.produce("t", value) is ErrorCode.NONE
+    (directory,) = machine.holders("t")
+    machine.disk.unlink(f"{directory}/t-0/{2:020}.log")
+    write_file_atomic = machine.disk.write_file_atomic
+
+    def write_unless_recovery_points(path, *rest, **options):
+        if path == f"{directory}/{RECOVERY_POINT_CHECKPOINT}" and machine.holders("t"):
+            machine.disk.fail_next("append", errno.ENOSPC, RECOVERY_POINT_CHECKPOINT)
+        write_file_atomic(path, *rest, **options)
+
+    monkeypatch.setattr(machine.disk, "write_file_atomic", write_unless_recovery_points)
+    async with machine.two() as admin:
+        await trio.sleep(30)
+        assert await admin.produce("t", b"x") is not ErrorCode.NONE
+        if is_deleted:
+            await admin.delete("t")
+            assert not machine.holders("t")
+            await admin.client.call(*create("t", 1))
+        monkeypatch.undo()
+        await trio.sleep(30)
+        assert await admin.produce("t", b"x") is ErrorCode.NONE
+        assert await admin.values("t") == [value] * (0 if is_deleted else 2) + [b"x"]
