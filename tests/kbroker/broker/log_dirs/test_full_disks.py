@@ -289,10 +289,10 @@ async def test_a_log_that_has_lost_its_end_waits_for_space_to_checkpoint_that(
             assert await admin.produce("t", value) is ErrorCode.NONE
     (directory,) = machine.holders("t")
     machine.disk.unlink(f"{directory}/t-0/{2:020}.log")
-    write_file_atomic = machine.disk.write_file_atomic
+    write_file_atomic, is_full = machine.disk.write_file_atomic, True
 
     def write_unless_recovery_points(path, *rest, **options):
-        if path == f"{directory}/{RECOVERY_POINT_CHECKPOINT}" and machine.holders("t"):
+        if is_full and path == f"{directory}/{RECOVERY_POINT_CHECKPOINT}" and machine.holders("t"):
             machine.disk.fail_next("append", errno.ENOSPC, RECOVERY_POINT_CHECKPOINT)
         write_file_atomic(path, *rest, **options)
 
@@ -304,7 +304,7 @@ async def test_a_log_that_has_lost_its_end_waits_for_space_to_checkpoint_that(
             await admin.delete("t")
             assert not machine.holders("t")
             await admin.client.call(*create("t", 1))
-        monkeypatch.undo()
+        is_full = False
         await trio.sleep(30)
         assert await admin.produce("t", b"x") is ErrorCode.NONE
         assert await admin.values("t") == [value] * (0 if is_deleted else 2) + [b"x"]
