@@ -253,3 +253,27 @@ def test_a_shortened_log_does_not_open_until_its_lower_recovery_point_is_written
         assert not log_dir.all_logs()
     assert open_in(log_dir).log_end_offset == 4
     assert read_offsets(disk, f"/data/{RECOVERY_POINT_CHECKPOINT}")["t", 0] <= 4
+
+
+@pytest.mark.parametrize("has_directory_failed", [False, True])
+def test_a_log_whose_checkpoint_fails_is_closed_and_stays_listed_unless_its_directory_has_failed(
+    has_directory_failed,
+):
+    disk, error = new_disk(), DiskError("/data", "Input/output error")
+    log_dir = start(disk)
+    fill(log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID), 6)
+    log_dir.close()
+    disk.unlink(f"/data/t-0/{4:020}.log")
+    log_dir = start(disk)
+    log = log_dir.plan_recovery(("t", 0), PAIRS, now_ms=NOW_MS, topic_id=ID, is_copy=False)()
+
+    def fail_checkpoint():
+        if has_directory_failed:
+            log_dir.fail(error)
+        raise error
+
+    with pytest.raises(DiskError), log_dir.adding(log, log_dir.logs):
+        fail_checkpoint()
+    assert log.is_offline
+    assert not log_dir.all_logs()
+    assert log_dir.logs.holds("t", 0) != has_directory_failed
