@@ -360,6 +360,27 @@ def test_a_commit_counts_though_its_leader_resigns_before_the_next_look(monkeypa
         replicas.look()
 
 
+@pytest.mark.parametrize("is_assigned", [False, True])
+def test_a_starting_node_may_remove_a_replica_only_if_the_metadata_do_not_assign_it(is_assigned):
+    cluster = SimCluster(World(1), 3, lambda _: {})
+    node, replicas, image = cluster.node(1), Replicas(cluster), MetadataImage()
+    assigned = [1, 2] if is_assigned else [2]
+    state = PartitionRecord(partition_id=0, replicas=assigned, isr=[2], leader=2, leader_epoch=8)
+    image.apply([TopicRecord(name="t"), state], 0, 0, ImageDelta())
+    partition, key = empty_partition(node, partition_state(2, (1, 2)), LogConfig()), (bytes(16), 0)
+    history = replicas.histories[key] = History(partition, Model(print), has_elr=True)
+    replicas._check(key, history, image)  # the state is known before the replica is
+    replicas._attach(node, partition)
+    replica = history.replicas[node.id]
+    replica.files.records = {Record(0, 0, None, None, 0)}  # its disk no longer has it
+    history.commit(replica, end_offset=1)
+
+    partition.remove()
+    assert not node.is_ready
+    with pytest.raises(Violation, match="node1 has removed") if is_assigned else nullcontext():
+        replicas._check(key, history, image)
+
+
 def empty_partition(node, state, config):
     log = new_directory(SimDisk(Random(1))).open_log("t", 0, config, now_ms=NOW_MS)
     store = LogStore([], node.clock)
