@@ -76,12 +76,18 @@ def build():
     if os.geteuid():
         raise EnvironmentMissing("needs root, to run containers in a network namespace")
     CACHE.mkdir(parents=True, exist_ok=True)
+    built_for, this_run = CACHE / "built-for", os.environ.get("PYTEST_XDIST_TESTRUNUID")
     with (CACHE / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
+        # Only the first worker builds, since Podman can deadlock if an engine reads the images
+        # during a build.
+        if built_for.exists() and built_for.read_text("ascii") == this_run:
+            return
         environment = os.environ | _configure(CACHE) | {"BUILDAH_ISOLATION": "chroot"}
         options = ("--engine", "podman", "--local-base")
         run(PACKAGING / "build", *options, IMAGE, env=environment, timeout=1200)
         run("podman", "tag", IMAGE, *(f"localhost/kbroker:{tag}" for tag in TAGS), env=environment)
+        built_for.write_text(this_run or "", "ascii")
 
 
 class Engine:
