@@ -296,6 +296,7 @@ class LogDir:
                 # The file may still have it, so the next attempt must write again.
                 self.checkpoints.note_recovery_point(key, recovery_point)
             raise
+        self.closed_logs.by_path.pop(log.directory.path, None)
 
     def _check_not_merged(self, path: str) -> None:
         if self._may_have_merged:
@@ -427,7 +428,6 @@ class LogDir:
         if is_copy and not is_committed and not log.is_tail_known:
             log.verify_tail()  # it may have diverged, and only the right epochs can show that
             lifecycle.release_descriptors(log)
-        self.closed_logs.by_path.pop(path, None)
         return log
 
     def clean(

@@ -277,3 +277,26 @@ def test_a_log_whose_checkpoint_fails_is_closed_and_stays_listed_unless_its_dire
     assert log.is_offline
     assert not log_dir.all_logs()
     assert log_dir.logs.holds("t", 0) != has_directory_failed
+
+
+def test_a_log_whose_checkpoint_has_failed_is_still_compared_with_its_sizes_after_a_clean_stop():
+    disk = new_disk()
+
+    def restart():
+        log_dir = start(disk)
+        log_dir.compare_with_clean_stop()
+        return log_dir
+
+    log_dir = restart()
+    fill(log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID), 8)
+    log_dir.close(broker_epoch=5)
+    disk.unlink(f"/data/t-0/{6:020}.log")
+    log_dir = restart()
+    disk.fail_next("append", errno.ENOSPC, RECOVERY_POINT_CHECKPOINT)
+    with pytest.raises(DiskFull):
+        log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID)
+    log_dir.close(broker_epoch=6)
+    disk.unlink(f"/data/t-0/{2:020}.log")
+    closed_logs = restart().closed_logs
+    assert closed_logs.damaged == [(ID, 0)]
+    assert 2 in closed_logs.by_path["/data/t-0"].shortened
