@@ -219,6 +219,13 @@ class Moves:
         self._take_back(move)
         self._abandon(partition, move.directory)
 
+    def delete_copies(self, partition: Partition) -> None:
+        """Cancel the move of a replica that is deleted, and delete what a failed move has left."""
+        self.cancel(partition)
+        for directory in self._store.directories:
+            if directory.futures.holds(partition.topic, partition.index):
+                self._abandon(partition, directory)
+
     def _abandon(self, partition: Partition, directory: LogDir) -> None:
         topic, index = partition.topic, partition.index
         delay_ms = partition.log.config.file_delete_delay_ms

@@ -406,7 +406,8 @@ class LogStore(DefaultOwner):
         """
         self.unsaved_high_watermarks.pop(partition, None)
         directory = self.directory_of(partition.log)
-        if directory is not None:
+        # A move that failed in its last step has set the log aside already.
+        if directory is not None and directory.logs.has_open(partition.log):
             directory.delete_log(partition.topic, partition.index, self._clock.wall_ms())
 
     def delete_unopened(

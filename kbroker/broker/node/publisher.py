@@ -325,7 +325,7 @@ class Publisher:
         await self._fetchers.release(partition)
         self._resign(partition)
         partition.remove()
-        self._moves.cancel(partition)
+        self._moves.delete_copies(partition)
         directory = self._store.directory_of(partition.log)
         try:
             self._store.delete(partition)

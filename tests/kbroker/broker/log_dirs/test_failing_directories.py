@@ -1,6 +1,7 @@
 """A log directory fails: its partitions go offline, and the others stay online."""
 
 import errno
+import logging
 
 import pytest
 import trio
@@ -8,12 +9,14 @@ import trio.testing
 
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.config.parsers.topic_spec import TopicSpec
+from kbroker.storage.errors import DiskError
+from kbroker.storage.file_names import FUTURE_DIR
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_requests import one
 from tests.kit.trio_waiting import until_async
 from tests.sim.simulator.broker import DATA
 
-from .two_dirs import OTHER, Admin, TwoDirs, create, is_leaderless, set_rate
+from .two_dirs import OTHER, Admin, TwoDirs, create, elsewhere, has_begun, is_leaderless, set_rate
 
 
 async def test_a_failed_log_directory_takes_only_its_own_partitions_offline() -> None:
@@ -181,3 +184,51 @@ async def test_removing_a_partitions_directory_under_the_broker_fails_only_that_
         assert await admin.delete("t") is ErrorCode.NONE
         await admin.client.call(*create("t", 2))
         assert await admin.produce("t", b"x", index) is ErrorCode.NONE
+
+
+async def has_move_failed(caplog):
+    await trio.lowlevel.checkpoint()
+    return ("kbroker.moves", logging.ERROR) in [each[:2] for each in caplog.record_tuples]
+
+
+async def delete_and_create_again(machine, admin):
+    assert await admin.delete("t") is ErrorCode.NONE
+    assert not machine.holders("t", 0, FUTURE_DIR)
+    await admin.client.call(*create("t", 1))
+    assert await admin.produce("t", b"new") is ErrorCode.NONE
+    assert await admin.values("t") == [b"new"]
+
+
+async def test_a_topic_can_be_created_again_after_the_last_rename_of_its_move_has_failed(
+    monkeypatch, caplog
+):
+    machine = TwoDirs()
+    rename = machine.disk.rename
+
+    def rename_unless_copy(old, new):
+        if old.endswith(FUTURE_DIR) and new.endswith("/t-0"):
+            raise DiskError(old, "it cannot be renamed")
+        rename(old, new)
+
+    monkeypatch.setattr(machine.disk, "rename", rename_unless_copy)
+    async with machine.two(TopicSpec("t", 1)) as admin:
+        await admin.produce("t", b"old")
+        await admin.move(elsewhere(machine, "t"), "t")
+        await until_async(lambda: has_move_failed(caplog))
+        await delete_and_create_again(machine, admin)
+
+
+async def test_a_topic_can_be_created_again_after_its_log_has_failed_during_a_move(caplog):
+    machine = TwoDirs()
+    async with machine.two(TopicSpec("t", 1, {"internal.segment.bytes": "4000"})) as admin:
+        for _ in range(5):
+            await admin.produce("t", bytes(3000))
+        (source,), target = machine.holders("t"), elsewhere(machine, "t")
+        await set_rate(admin, 1)
+        await admin.move(target, "t")
+        await until_async(lambda: has_begun(admin, target))
+        machine.disk.fail_next("append", errno.EIO, f"{source}/t-0/")
+        assert await admin.produce("t", b"old") is ErrorCode.KAFKA_STORAGE_ERROR
+        await set_rate(admin, None)
+        await until_async(lambda: has_move_failed(caplog))
+        await delete_and_create_again(machine, admin)

@@ -211,7 +211,7 @@ def test_a_broker_whose_disk_fills_just_before_its_unfencing_frees_space_and_ser
         async def fill_disk_first(self):
             if self._is_prepared:
                 broker.disk.limit(DATA, broker.disk.used(DATA))
-                monkeypatch.undo()
+                monkeypatch.setattr(Registration, "_send_heartbeat", send_heartbeat)
             return await send_heartbeat(self)
 
         monkeypatch.setattr(Registration, "_send_heartbeat", fill_disk_first)
