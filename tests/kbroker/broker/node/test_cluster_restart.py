@@ -136,6 +136,8 @@ def test_a_voter_with_an_empty_disk_eventually_votes_if_the_quorum_needs_it():
         await stop(cluster, 1, 2, 3)
         cluster.node(1).replace_disk()
         await start(cluster, 1, 2)
+        # A write during the return to the preferred leader may be retried, and so stored twice.
+        await led(cluster, 2, by=1)
         assert await produce_in_the_end(cluster, 2, b"b") == 1
 
     simulate(story, nodes=3, settings=settings, limit_s=60)
