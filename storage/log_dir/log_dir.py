@@ -293,7 +293,7 @@ class LogDir:
             log.fail(error)
             if hosted.has_open(log):  # else the whole directory has failed meanwhile
                 hosted.put_back(log)
-                # The file may still have it, so the next attempt must write again.
+                # The file may still have the old recovery point, so the next attempt must write.
                 self.checkpoints.note_recovery_point(key, recovery_point)
             raise
         self.closed_logs.by_path.pop(log.directory.path, None)

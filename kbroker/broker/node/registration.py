@@ -174,6 +174,7 @@ class Registration:
         because a metadata log on a full disk may need retention, which starts afterwards.
         """
         with trio.move_on_after(self._session_timeout_ms / 1000) as waiting:
+            # It polls, as `register` does, since this happens once and the limit bounds it.
             while not self.is_in(image) or image.brokers[self._node_id].fenced:  # noqa: ASYNC110
                 await trio.sleep(CATCH_UP_POLL_S)
         if waiting.cancelled_caught:

@@ -163,7 +163,7 @@ def test_a_broker_that_is_fenced_before_it_learns_of_its_unfencing_still_becomes
     async def start_until_it_learns_late(broker, controller):
         for _ in range(50):
             broker.start()
-            while not is_unfenced_on(controller):  # noqa: ASYNC110
+            while not is_unfenced_on(controller):  # noqa: ASYNC110  # the image has no event
                 await trio.sleep(0.01)
             await trio.sleep(0.02)  # for the response to the heartbeat
             if not is_unfenced_on(broker):
